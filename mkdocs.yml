@@ -26,6 +26,7 @@ nav:
 - Guides:
   - guides/getting-started.md
   - guides/kagent-0x.md
+  - guides/developing.md
   - guides/adopting.md
   - guides/migrating.md
   - guides/kagent-controller.md

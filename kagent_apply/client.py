@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 import time
 import uuid
@@ -276,6 +277,16 @@ class Client:
             a2a_pb2.GetTaskRequest(tenant=f"{namespace}/{instance_id}", id=task_id), a2a_pb2.Task
         )
 
+    def get_turn(self, namespace: str, instance_id: str, task_id: str) -> dict[str, Any]:
+        """Return a task with all its calls, approvals and usage, as `transcript -o json` shows it."""
+        from a2a.types import a2a_pb2
+
+        from kagent_runtime.protocol import TRANSCRIPT_EXTENSION
+
+        request = a2a_pb2.GetTaskRequest(tenant=f"{namespace}/{instance_id}", id=task_id)
+        task = self._call(request, a2a_pb2.Task, headers=[("a2a-extensions", TRANSCRIPT_EXTENSION)])
+        return dict(json.loads(task.metadata.fields[TRANSCRIPT_EXTENSION].string_value or "{}"))
+
     def cancel_task(self, namespace: str, instance_id: str, task_id: str) -> a2a_pb2.Task:
         """Cancel a running task and wait until it has ended."""
         from a2a.types import a2a_pb2
@@ -451,7 +462,11 @@ class Client:
             time.sleep(delay)
 
     def _call(
-        self, request: Message, response_type: type[ResponseT], timeout: float | None = None
+        self,
+        request: Message,
+        response_type: type[ResponseT],
+        timeout: float | None = None,
+        headers: Sequence[tuple[str, str]] = (),
     ) -> ResponseT:
         (service,) = request.DESCRIPTOR.file.services_by_name.values()
         name = request.DESCRIPTOR.name.removesuffix("Request")
@@ -461,7 +476,9 @@ class Client:
             response_deserializer=response_type.FromString,
         )
         try:
-            response: ResponseT = method(request, timeout=timeout or self._timeout, metadata=self._metadata)
+            response: ResponseT = method(
+                request, timeout=timeout or self._timeout, metadata=[*self._metadata, *headers]
+            )
         except grpc.RpcError as error:
             raise _convert_error(error, self._address) from None
         return response

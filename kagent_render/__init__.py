@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from kagent_render.common.errors import RenderError
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
+    from kagent_render.pipeline.servers import ToolServer
     from kagent_render.pipeline.skills import load_skill_directory, load_skills
     from kagent_render.project import CheckResult, Plan, Project
     from kagent_render.review.model import Review
@@ -27,6 +28,7 @@ __all__ = [
     "RenderError",
     "Review",
     "Revision",
+    "ToolServer",
     "load_revision",
     "load_skill_directory",
     "load_skills",
@@ -42,6 +44,7 @@ _MODULES = {
     "RenderError": "common.errors",
     "Review": "review.model",
     "Revision": "pipeline.revision",
+    "ToolServer": "pipeline.servers",
     "load_revision": "pipeline.revision",
     "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",

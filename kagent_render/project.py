@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.preview import preview_config
+from kagent_render.manifests.packages.package import Package
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.render import plan_root, write_root
@@ -25,7 +26,9 @@ from kagent_render.pipeline.roots import (
 )
 
 if TYPE_CHECKING:
+    from kagent_render.common.fs import MemoryFiles
     from kagent_render.pipeline.revision import Revision
+    from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
 
 
@@ -125,18 +128,22 @@ class Project:
                 plan_root(self._root, run_options, progress, keep_going=keep_going, allow_empty=allow_empty)
             )
 
-    def preview(self, options: Options | None = None) -> Plan:
+    def preview(self, options: Options | None = None, *, skills: Mapping[str, Path] | None = None) -> Plan:
         """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
 
         On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
         are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces loopback addresses in the
-        URLs of models and MCP servers, and the plan cannot be written.
+        URLs of models and MCP servers. The plan cannot be written.
+
+        `skills` maps the names of skills to directories that replace them. Any other skill that is pinned to
+        this repository is read from the working tree.
         """
         config = self._root.config
         if config is None:
             return self.plan(options)
         root = dataclasses.replace(self._root, config=preview_config(config))
-        return Project(root, self._source).plan(options, keep_going=config.locks_only)
+        source = dataclasses.replace(self._source, local_skills=skills or {})
+        return Plan(Project(root, source).plan(options, keep_going=config.locks_only).report, is_preview=True)
 
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress
@@ -212,8 +219,8 @@ class CheckResult:
 class Plan:
     """The result of `Project.plan`. All paths are relative to the project directory."""
 
-    def __init__(self, report: RootReport) -> None:
-        self._report = report
+    def __init__(self, report: RootReport, *, is_preview: bool = False) -> None:
+        self._report, self._is_preview = report, is_preview
 
     @property
     def writable(self) -> bool:
@@ -254,6 +261,40 @@ class Plan:
         plan = self._report.plan
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
+    def skills(self, pair: str) -> Mapping[str, MemoryFiles]:
+        """Return the files of a pair's skills and pinned tools by digest, as `load_skills` does."""
+        from kagent_render.pipeline.skills import load_skills
+
+        root, run = self._report.root, self._report.run
+        fetched = run.preparation.packages if run else None
+        return load_skills(
+            self.revision(pair).lock, root.directory, repository=root.repository, fetched=fetched
+        )
+
+    @property
+    def servers(self) -> list[ToolServer]:
+        """The MCP servers that the project defines or uses, with their pins. Available despite errors."""
+        from kagent_render.pipeline.servers import list_servers
+
+        return list(list_servers(self._report.run.preparation)) if self._report.run else []
+
+    def watched_files(self) -> list[Path]:
+        """List the files of the project, its entry points and its skills, which can change the plan."""
+        root, run = self._report.root, self._report.run
+        paths = [*root.files.files(without=(root.config.output,) if root.config else ()).paths]
+        paths += root.files.files(".kagent", without=(".kagent/artifacts",)).paths
+        paths += (path for entry in run.preparation.entrypoints for path in entry.inputs) if run else ()
+        packages = run.preparation.packages.values() if run else ()
+        skills = (
+            Path(it.location)
+            for it in packages
+            if isinstance(it, Package) and Path(it.location).is_absolute()
+        )
+        return [
+            *(root.directory / path for path in paths),
+            *(path for it in skills for path in it.rglob("*")),
+        ]
+
     @property
     def removed(self) -> Sequence[str]:
         """The obsolete files that `write` will delete."""
@@ -273,6 +314,6 @@ class Plan:
         """
         if not self.writable:
             raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
-        if (config := self.report.root.config) and config.preview:
+        if self._is_preview:
             raise RenderError("cannot write a preview", "use `Project.plan` instead")
         return write_root(self._report, progress)

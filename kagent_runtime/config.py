@@ -100,6 +100,9 @@ class ServerConfig(_Strict):
     tools: list[str] = []
     require_approval: bool = False
     pin: str = ""
+    """The digest of the definitions that the model gets instead of the server's own."""
+    pin_is_complete: bool = False
+    """Whether `tools` lists the whole pin, so that any other tool is new."""
 
 
 class OutputConfig(_Strict):
@@ -162,10 +165,11 @@ class AgentConfig(_Strict):
     session_db_url: str = ""
 
     def skill_names(self) -> dict[str, str]:
-        """Return the names of the skills of this agent and its Shared agents, by digest."""
-        return {
-            skill.digest: skill.name for member in self.members() for skill in member.agent_plugins.skills
-        }
+        """Return the names of the skills and pins of this agent and its Shared agents, by digest."""
+        members = list(self.members())
+        servers = (server for it in members for server in (*it.http_tools, *it.sse_tools))
+        pins = {server.pin: f"tools of {server.name}" for server in servers if server.pin}
+        return pins | {skill.digest: skill.name for it in members for skill in it.agent_plugins.skills}
 
     def members(self) -> Iterator[AgentConfig]:
         """Yield this agent and all Shared agents below it."""

@@ -57,6 +57,7 @@ class Turn:
         media_type: The type of the reply. An engine that replies with JSON sets it before calling `write`.
         conversation: The A2A context ID. It changes in a fork.
         usage: The tokens that the task has used so far. The engine adds to it.
+        drifted: The names of the MCP servers whose tools differ from their pins.
         notices: What `notify` has told the user during this task.
     """
 
@@ -70,6 +71,7 @@ class Turn:
     conversation: str = ""
     usage: Usage = field(default_factory=Usage)
     notices: list[str] = field(default_factory=list)
+    drifted: set[str] = field(default_factory=set)
 
     def notify(self, message: str) -> None:
         """Tell the user, once per task, about a problem that does not stop the turn."""

@@ -12,6 +12,7 @@ import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -26,6 +27,7 @@ from mcp.client.streamable_http import streamable_http_client
 from kagent_runtime import usage
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import Progress, Turn, redact, root_cause, write_durably
+from kagent_runtime.pins import Definition, describe_drift, find_undeclared, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 
@@ -114,7 +116,7 @@ class _Server:
         self._params, self._last_used, self._sse = config.params, last_used, sse
         self._session: _Session | None = None
         self._connecting = asyncio.Lock()
-        self._offered: dict[str, types.Tool] = {}
+        self._offered: dict[str, Definition] = {}
 
     @property
     def has_lost_state(self) -> bool:
@@ -141,22 +143,39 @@ class _Server:
         tools = {}
         # If two bindings include the same tool, the one that requires approval wins.
         for binding in sorted(bindings, key=lambda binding: binding.require_approval):
-            for name in binding.tools or self._offered:
+            definitions = self._offered
+            if binding.pin:
+                definitions = read_pin(progress.turn.directory, binding.pin)
+                if is_available:
+                    self._report_drift(definitions, binding, progress.turn)
+            for name in binding.tools or definitions:
                 if is_available and name not in self._offered:
-                    problems.append(f"the MCP server `{self.name}` has no tool `{name}`")
-                tool = self._offered.get(name) or types.Tool(name=name, input_schema={"type": "object"})
+                    near = "".join(
+                        f"; did you mean `{it}`?" for it in get_close_matches(name, definitions, 1)
+                    )
+                    problems.append(
+                        f"the MCP server `{self.name}` has no tool `{name}`{'' if binding.pin else near}"
+                    )
+                tool = definitions.get(name, {"inputSchema": {"type": "object"}})
+                call = partial(self._call, name, progress, known, is_approved=binding.require_approval)
                 tools[name] = AgentTool(
                     "tool",
                     name,
-                    tool.description or "",
-                    tool.input_schema,
-                    partial(self._call, name, progress, known, is_approved=binding.require_approval),
+                    tool.get("description", ""),
+                    tool["inputSchema"],
+                    partial(_call_pinned, call, tool["inputSchema"]) if binding.pin else call,
                     needs_approval=binding.require_approval,
                     server=binding.name,
                     session=self._identity,
                     is_available=is_available and name in self._offered,
                 )
         return list(tools.values())
+
+    def _report_drift(self, pinned: Mapping[str, Definition], binding: ServerConfig, turn: Turn) -> None:
+        """Tell the user how the server differs from its pin. The model must not see the server's new text."""
+        if drift := describe_drift(pinned, self._offered, report_new=binding.pin_is_complete):
+            turn.drifted.add(self.name)
+            turn.notify(f"the MCP server `{self.name}` differs from its pin, which still applies ({drift})")
 
     def _identity(self) -> str:
         return self._session.identity if self._session else ""
@@ -260,15 +279,18 @@ class _Session:
         self._terminate &= terminate
         self._closing.set()
 
-    async def list_tools(self) -> dict[str, types.Tool]:
-        offered: dict[str, types.Tool] = {}
+    async def wait_closed(self) -> None:
+        await asyncio.wait([self._owner], timeout=self._connect_seconds)
+
+    async def list_tools(self) -> dict[str, Definition]:
+        offered: dict[str, Definition] = {}
         try:
             async with asyncio.timeout(self._connect_seconds):
                 page = await self._client.list_tools(cache_mode="bypass")
-                offered |= {tool.name: tool for tool in page.tools}
+                offered |= {tool.name: _define(tool) for tool in page.tools}
                 while page.next_cursor:
                     page = await self._client.list_tools(cursor=page.next_cursor, cache_mode="bypass")
-                    offered |= {tool.name: tool for tool in page.tools}
+                    offered |= {tool.name: _define(tool) for tool in page.tools}
         except Exception as error:
             raise self._unavailable(error) from None
         return offered
@@ -357,8 +379,44 @@ class _Session:
         cause = f"HTTP {self._status}" if self._status >= 300 else str(error) or type(error).__name__
         if self._status in (401, 403):
             cause += ", check the credentials in its `headersFrom`"
+        elif self._status in (400, 404, 405, 406) and not self.identity:
+            path = urlsplit(self._params.url).path.rstrip("/")
+            if self._sse or path.endswith("/sse"):
+                cause += f", try `protocol: {'STREAMABLE_HTTP' if self._sse else 'SSE'}`"
+            elif not path.endswith("/mcp"):
+                cause += ", most servers need `/mcp` at the end of the URL"
         host = urlsplit(self._params.url).netloc.rpartition("@")[2]
         return _UnavailableError(f"cannot use the MCP server `{self._name}` at {host} ({cause}){effect}")
+
+
+async def list_definitions(name: str, params: ServerParams, *, sse: bool) -> list[Definition]:
+    """Connect to a server and return the definitions of its tools. Raise ToolError on failure."""
+    session = _Session(name, params, params.headers, sse=sse)
+    await session.open()
+    try:
+        return list((await session.list_tools()).values())
+    finally:
+        session.close()
+        await session.wait_closed()
+
+
+def _define(tool: types.Tool) -> Definition:
+    """Return the parts of a tool's definition that a pin records."""
+    hints = tool.annotations and tool.annotations.model_dump(by_alias=True, exclude_none=True, mode="json")
+    optional = {"description": tool.description, "annotations": hints}
+    return {
+        "name": tool.name,
+        **{key: it for key, it in optional.items() if it},
+        "inputSchema": tool.input_schema,
+    }
+
+
+async def _call_pinned(
+    call: Callable[[dict[str, Any]], Awaitable[str]], schema: dict[str, Any], arguments: dict[str, Any]
+) -> str:
+    if undeclared := list(find_undeclared(arguments, schema)):
+        raise ToolError(f"The call did not run. The tool has no argument named {', '.join(undeclared)}.")
+    return await call(arguments)
 
 
 async def _limit_size(
@@ -424,7 +482,7 @@ class _DedicatedAgent:
     async def tool(self) -> AgentTool:
         offered = await self._retry(lambda session: session.list_tools(), long_running=False)
         return AgentTool(
-            "dedicated", self._name, offered["invoke"].description or "", TASK_SCHEMA, self._invoke
+            "dedicated", self._name, offered["invoke"].get("description", ""), TASK_SCHEMA, self._invoke
         )
 
     async def _invoke(self, arguments: dict[str, Any]) -> str:

@@ -30,6 +30,12 @@ CALL_ID_KEY: Final = "kagent.dev/call-id"
 """The MCP `_meta` key for the ID of a call to a Dedicated sub-agent. A retry reuses the same ID."""
 NOTICES_KEY: Final = "kagent.dev/notices"
 """The task metadata key for the list of problems that did not stop the task."""
+DRIFT_KEY: Final = "kagent.dev/drifted-servers"
+"""The task metadata key for the list of MCP servers whose tools differ from their pins."""
+SENDER_KEY: Final = "kagent.dev/sender"
+"""The metadata key under which the gateway records who sent the answer to a waiting task."""
+TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
+"""The extension with which GetTask adds a task's turn of the transcript to its metadata, under this key."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
 
@@ -56,7 +62,7 @@ class Activity:
 
     Attributes:
         id: The same for the start and the end of one call.
-        detail: A shortened copy of the arguments (at the start) or the result (at the end).
+        detail: The arguments (at the start) or the result (at the end).
         agent: The Shared agent that made the call. Empty for the actor's main agent.
         server: The name of a tool's MCP server.
     """
@@ -168,7 +174,7 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
         task.CopyFrom(event.task)
     elif event.HasField("status_update"):
         task.status.CopyFrom(event.status_update.status)
-        for key in event.status_update.metadata.fields.keys() & {usage.EXTENSION, NOTICES_KEY}:
+        for key in event.status_update.metadata.fields.keys() & {usage.EXTENSION, NOTICES_KEY, DRIFT_KEY}:
             task.metadata.fields[key].CopyFrom(event.status_update.metadata.fields[key])
     elif event.HasField("artifact_update"):
         new = event.artifact_update.artifact

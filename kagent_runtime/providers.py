@@ -55,6 +55,11 @@ def reason_for_status(status: int) -> str:
     return {413: "MODEL_CONTEXT_EXCEEDED", 429: "MODEL_RATE_LIMITED"}.get(status, other)
 
 
+def _has_credentials() -> bool:
+    marks = "_API_KEY", "_ACCESS_KEY", "_TOKEN", "_CREDENTIALS"
+    return any(value for name, value in os.environ.items() if any(mark in name for mark in marks))
+
+
 def model_error(reason: str, model: str, url: str, status: int, detail: str) -> TurnError:
     """Build the error for a failed model request. `url`, `status` and `detail` are left out if empty."""
     problem, hint = _PROBLEMS[reason]
@@ -62,6 +67,10 @@ def model_error(reason: str, model: str, url: str, status: int, detail: str) -> 
     message = f"model `{model}`{place} {problem}"
     if status:
         message += f" (HTTP {status})"
+    if reason == "MODEL_AUTHENTICATION_FAILED" and not _has_credentials():
+        hint = "no API key was sent; provide the ModelConfig's Secret, on this machine with `--secrets`"
+    elif status == 404 and url and not urlsplit(url).path.strip("/"):
+        hint = f"{hint}; most OpenAI-compatible servers need `/v1` at the end of the URL"
     # Providers quote parts of a rejected key, which `redact` would not find.
     if reason != "MODEL_AUTHENTICATION_FAILED" and detail:
         message += f": {detail}"

@@ -32,7 +32,9 @@ MAX_REPLY_BYTES: Final = 2 << 20
 """The size limit for a reply. A Task holds both message and reply, and must fit gRPC's 4 MiB limit."""
 
 _MERGE_SECONDS: Final = 0.05
-_MAX_DETAIL_LENGTH: Final = 500
+_MAX_MESSAGE_LENGTH: Final = 500
+_MAX_DETAIL_LENGTH: Final = 500_000
+"""The length to which a call's arguments are cut, so that its event fits in a gRPC message."""
 _INTERRUPTED: Final = Failure(
     "ACTOR_RESTARTED",
     "the actor stopped before the task finished",
@@ -239,7 +241,7 @@ class _Run:
             _logger.warning("%s", activity.detail)
         else:
             _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
-        activity = replace(activity, detail=_shorten(activity.detail))
+        activity = replace(activity, detail=_shorten(activity.detail, _MAX_DETAIL_LENGTH))
         self.log.append(protocol.status_event(*self.log.ids, a2a_pb2.TASK_STATE_WORKING, activity))
 
 
@@ -323,6 +325,8 @@ def _add_totals(event: a2a_pb2.StreamResponse, turn: Turn | None) -> a2a_pb2.Str
         event.status_update.metadata[usage.EXTENSION] = turn.usage.payload()
     if turn and turn.notices:
         event.status_update.metadata[protocol.NOTICES_KEY] = turn.notices
+    if turn and turn.drifted:
+        event.status_update.metadata[protocol.DRIFT_KEY] = sorted(turn.drifted)
     return event
 
 
@@ -355,6 +359,6 @@ def _describe(error: BaseException) -> Failure:
     return replace(failure, message=_shorten(failure.message))
 
 
-def _shorten(text: str) -> str:
+def _shorten(text: str, length: int = _MAX_MESSAGE_LENGTH) -> str:
     text = redact(text).encode(errors="replace").decode()  # protobuf rejects unpaired surrogates
-    return text if len(text) <= _MAX_DETAIL_LENGTH else f"{text[:_MAX_DETAIL_LENGTH]}…"
+    return text if len(text) <= length else f"{text[:length]}…"

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from difflib import get_close_matches
-from typing import Final
+from pathlib import Path
+from typing import Final, Protocol
 
 import click
 
@@ -17,6 +19,9 @@ from kagent_apply.errors import ConfigError, RequestError
 from kagent_render.common.diagnostics.text import printable
 
 _USAGE: Final = {
+    "/reload": "/reload",
+    "/retry": "/retry",
+    "/tools": "/tools",
     "/checkpoint": "/checkpoint",
     "/fork": "/fork [CHECKPOINT]",
     "/switch": "/switch ID",
@@ -28,16 +33,28 @@ _USAGE: Final = {
 def is_command(line: str) -> bool:
     """Return whether a non-blank line is a command, even a misspelled one.
 
-    Other text that starts with `/`, such as a path, is a normal message.
+    A path, or text that starts with a space, is a normal message.
     """
-    return _closest_command(line.split(maxsplit=1)[0]) is not None
+    word = re.match(r"/[A-Za-z]+(?!\S)", line)
+    return word is not None and (word[0] in _USAGE or not Path(word[0]).exists())
+
+
+class Development(Protocol):
+    """The agent's source files, which only `kagent-apply run` has. Methods take the ID of an instance."""
+
+    def has_new_edits(self, instance_id: str) -> bool:
+        """Return whether files were edited since the last call, so that they differ from the instance."""
+
+    def reload(self, instance_id: str) -> bool:
+        """Apply the edits to the instance, and return whether there were any."""
+
+    def describe_tools(self, instance_id: str) -> Iterator[str]:
+        """Yield lines that list the agent's tools, skills and sub-agents."""
 
 
 def _closest_command(word: str) -> str | None:
-    if not word.startswith("/"):
-        return None
     swapped_letters = (it for it in _USAGE if sorted(it) == sorted(word))
-    return next(iter([*get_close_matches(word.lower(), _USAGE, cutoff=0.85), *swapped_letters]), None)
+    return next(iter([*get_close_matches(word.lower(), _USAGE, cutoff=0.75), *swapped_letters]), None)
 
 
 @dataclass(slots=True)
@@ -47,6 +64,7 @@ class ChatCommands:
     client: Client
     namespace: str
     screen: Screen
+    development: Development | None = None
     latest: str = ""
 
     def run(self, line: str, instance_id: str) -> str:
@@ -60,6 +78,18 @@ class ChatCommands:
             case ["/help"]:
                 _note(f"Commands: {', '.join(_USAGE.values())}")
                 _note("To leave, type /exit or press Ctrl-D.")
+                return instance_id
+            case ["/reload"]:
+                changed = self._require_development("/reload").reload(instance_id)
+                _note(
+                    "Reloaded. The conversation continues with your edits."
+                    if changed
+                    else "Nothing has changed."
+                )
+                return instance_id
+            case ["/tools"]:
+                for text in self._require_development("/tools").describe_tools(instance_id):
+                    _note(text)
                 return instance_id
             case ["/list"]:
                 self._list(instance_id)
@@ -79,13 +109,18 @@ class ChatCommands:
                 target = self.client.get(*self._resolve(resolve_instance, name)).id
                 _note(f"Switched to instance {target}.")
             case [word, *_] if word not in _USAGE:
-                raise ConfigError(
-                    f"unknown command `{printable(word)}`", f"did you mean `{_closest_command(word)}`?"
-                )
+                near = _closest_command(word)
+                hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send it"
+                raise ConfigError(f"unknown command `{printable(word)}`", hint)
             case _:
                 raise ConfigError(f"wrong number of arguments for `{words[0]}`", f"type `{_USAGE[words[0]]}`")
         _note(f"To go back to the previous conversation: /switch {instance_id[-8:]}")
         return target
+
+    def _require_development(self, command: str) -> Development:
+        if self.development is None:
+            raise ConfigError(f"`{command}` needs the agent's source files", "use it in `kagent-apply run`")
+        return self.development
 
     def _fork(self, checkpoint_id: str) -> str:
         fork = self.client.fork(self.namespace, checkpoint_id)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.names import matches_id, resolve_instance
+from kagent_apply.cli.names import resolve_instance
 from kagent_apply.cli.options import (
     INSTANCE_HELP,
     ClientOptions,
@@ -23,9 +23,8 @@ from kagent_apply.cli.options import (
     namespace_option,
 )
 from kagent_apply.cli.output import format_tasks
-from kagent_apply.errors import ConfigError, RequestError, describe_os_error
+from kagent_apply.errors import RequestError
 from kagent_render.common.console import ExitCode
-from kagent_render.common.diagnostics.text import printable
 
 if TYPE_CHECKING:
     from kagent_apply.cli.terminal import Terminal
@@ -103,6 +102,7 @@ def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
       /checkpoint         save the conversation
       /fork [CHECKPOINT]  continue in a fork; by default, of the last /checkpoint
       /switch ID          continue in another instance
+      /retry              send the last message again
       /list               show your instances and checkpoints
     """  # noqa: D301
     with _open_terminal(options, namespace, instance_id) as terminal:
@@ -131,37 +131,3 @@ def tasks(options: ClientOptions, namespace: str, instance_id: str, cancel: bool
         response = client.list_tasks(*instance, limit=limit)
     options.print_response(response, partial(format_tasks, response.tasks, datetime.now(UTC)))
     options.print_list_notes(response.tasks, response.next_page_token, "no messages have been sent yet")
-
-
-@click.command()
-@instance_argument
-@click.option(
-    "--state",
-    type=click.Path(path_type=Path, file_okay=False),
-    envvar="KAGENT_APPLY_STATE",
-    help="The server's --state, if it has one.",
-)
-def logs(instance_id: str, state: Path | None) -> None:
-    """Print the logs of an instance's actors on this machine.
-
-    ID can be shortened. The server does not have to be running.
-    """
-    from kagent_apply.settings.model import state_home  # Imports pydantic, which is slow.
-
-    home = state_home(os.environ, Path.home())
-    directories = [state] if state else [*home.glob("*"), *home.glob("*/conversations/*")]
-    logs = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
-    paths = [it for it in logs if matches_id(instance_id, it.stem.removeprefix("ai-")[:36])]
-    if not paths:
-        raise ConfigError(
-            f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
-            "use an ID from `kagent-apply list`, and the server's `--state`; only local processes have logs",
-        )
-    for path in sorted(paths, key=lambda path: path.stem):
-        click.echo(f"==> {path} <==", err=True)
-        try:
-            text = path.read_text(errors="replace")
-        except OSError as error:
-            raise ConfigError(f"cannot read `{path}`: {describe_os_error(error)}") from None
-        for line in text.expandtabs().splitlines():
-            click.echo(printable(line))

@@ -14,11 +14,13 @@ from kagent_render.common.console import LazyGroup, completion_command, handle_e
 
 COMMANDS: Final = {
     "run": "Chat with an agent from the working tree",
+    "tools": "Pin the tools of MCP servers, and check them for drift",
     "serve": "Run the server for the agents in a Git repository",
     "create": "Create an instance of an agent",
     "chat": "Chat with an instance",
     "send": "Send a message to an instance and print the reply",
     "tasks": "List the turns of an instance's conversation",
+    "transcript": "Show a conversation with all its calls",
     "logs": "Print the logs of a local instance",
     "get": "Show an instance",
     "list": "List instances",
@@ -39,7 +41,8 @@ _LOCATIONS: Final = {
     "chat": "conversations:chat",
     "send": "conversations:send",
     "tasks": "conversations:tasks",
-    "logs": "conversations:logs",
+    "logs": "transcript:logs",
+    "transcript": "transcript:transcript",
     "get": "instances:get",
     "list": "instances:list_instances",
     "suspend": "instances:suspend",
@@ -53,7 +56,7 @@ _LOCATIONS: Final = {
 }
 
 # These commands are not clients of a separate server, so their work ends when they exit.
-_LOCAL_COMMANDS: Final = ("run", "serve", "conformance")
+_LOCAL_COMMANDS: Final = ("run", "tools", "serve", "conformance")
 
 _EXTRA_PACKAGES: Final = (
     "a2a",

@@ -23,7 +23,7 @@ def choose_agent(name: str, pairs: Sequence[str]) -> str:
 
     An empty `name` matches every pair. Raises `ConfigError` unless there is exactly one match.
     """
-    matches = [pair for pair in pairs if not name or _matches_agent(name, pair)]
+    matches = [pair for pair in pairs if not name or matches_agent(name, pair)]
     if len(matches) == 1:
         return matches[0]
     if matches:
@@ -63,7 +63,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     matches = [
         instance
         for instance in client.list_instances(namespace).agent_instances
-        if matches_id(name, instance.id) or _matches_agent(name, _agent_name(instance))
+        if matches_id(name, instance.id) or matches_agent(name, _agent_name(instance))
     ]
     if not matches:
         scope = f" in namespace `{namespace}`" if namespace else ""
@@ -147,7 +147,8 @@ def _agent_name(instance: AgentInstance) -> str:
     return f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}"
 
 
-def _matches_agent(name: str, pair: str) -> bool:
+def matches_agent(name: str, pair: str) -> bool:
+    """Return whether `name` is the full or a short name of `namespace/harness/template`."""
     namespace, harness, template = pair.split("/", 2)
     return name in (pair, template, f"{harness}/{template}", f"{namespace}/{template}")
 

@@ -341,7 +341,11 @@ def format_time(then: datetime, now: datetime) -> str:
 
 def serialize_response(response: Message, output: str) -> str:
     """Serialize a response as `json` or `yaml`, using the protobuf JSON mapping."""
-    values = MessageToDict(response)
+    return serialize_values(MessageToDict(response), output)
+
+
+def serialize_values(values: object, output: str) -> str:
+    """Serialize JSON-compatible data as `json` or `yaml`."""
     if output == "json":
         return json.dumps(values, indent=2, ensure_ascii=True)
     import yaml  # Only needed for this format, and slow to import.

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 import shlex
 import signal
 import sys
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -16,46 +19,99 @@ import kagent_render
 from kagent_apply.cli.conversations import converse, read_message
 from kagent_apply.cli.names import choose_agent, shorten_names
 from kagent_apply.cli.options import color_option, detect_screen, output_option
+from kagent_apply.cli.preview.servers import McpOptions, check_names, open_replacements, suggest_replacement
+from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.errors import ConfigError
-from kagent_render.common.console import ExitCode, use_color
-from kagent_render.common.diagnostics.model import Severity
-from kagent_render.common.diagnostics.text import Style, format_diagnostics, printable
-from kagent_render.manifests.credentials import SourceExcerpts
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
 
 if TYPE_CHECKING:
-    from kagent_render import Plan, Project
+    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.cli.preview.session import Session
+    from kagent_render import Project
 
+_URL = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
 
-def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
-    if value and not re.fullmatch(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?", value):
-        raise click.BadParameter("expected a URL without credentials, such as `http://localhost:11434/v1`")
-    return value
-
-
-def _parse_skills(
-    _context: click.Context, _parameter: click.Parameter, values: tuple[str, ...]
-) -> dict[str, Path]:
-    skills = {}
-    for value in values:
-        name, _, directory = value.partition("=")
-        if not name or not directory:
-            raise click.BadParameter(f"`{value}` is not `NAME=DIR`")
-        if name in skills:
-            raise click.BadParameter(f"the skill `{name}` is given twice")
-        skills[name] = Path(os.path.expanduser(directory))  # noqa: PTH111 - Path.expanduser can raise
-    return skills
-
-
-@click.command()
-@click.argument("agent", default="")
-@click.option("--repo", default=".", metavar="PATH", help="Project directory. Defaults to the current one.")
-@click.option("-m", "--message", callback=read_message, help="Send one message and exit. `-` reads stdin.")
-@click.option("--continue", "resume", is_flag=True, help="Continue the latest conversation.")
-@click.option(
+repo_option = click.option(
+    "--repo", default=".", metavar="PATH", help="Project directory. Defaults to the current one."
+)
+secrets_option = click.option(
     "--secrets",
     type=click.Path(path_type=Path, dir_okay=False),
     help="Kubernetes Secret manifests with the agent's credentials.",
 )
+
+
+def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
+    if value and not _URL.fullmatch(value):
+        raise click.BadParameter("expected a URL without credentials, such as `http://localhost:11434/v1`")
+    return value
+
+
+def _parse_assignments(
+    _context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
+) -> dict[str, str]:
+    assignments = {}
+    for name, _, value in (it.partition("=") for it in values):
+        if not re.fullmatch(r"[\w.-]+", name) or not value.strip():
+            raise click.BadParameter(f"expected `{parameter.metavar}`")
+        if name in assignments:
+            raise click.BadParameter(f"`{name}` is given twice")
+        assignments[name] = value
+    return assignments
+
+
+def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
+    """Add `--mcp` and its related flags to a click command, which receives them as `mcp: McpOptions`."""
+
+    @click.option(
+        "--mcp",
+        multiple=True,
+        metavar="NAME=URL|COMMAND|none",
+        callback=_parse_assignments,
+        help="Replace an MCP server with a URL or a stdio command, or leave it out. Can be repeated.",
+    )
+    @click.option(
+        "--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Pass a variable to the commands."
+    )
+    @click.option(
+        "--mcp-secrets", multiple=True, metavar="NAME", help="Send this server's Secrets to its new URL."
+    )
+    @functools.wraps(function)
+    def wrapper(
+        mcp: dict[str, str], mcp_env: tuple[str, ...], mcp_secrets: tuple[str, ...], **others: Any
+    ) -> None:
+        for name, value in mcp.items():
+            try:
+                is_valid = bool(
+                    _URL.fullmatch(value.partition("?")[0])
+                    if re.match(r"\w+://", value)
+                    else shlex.split(value)
+                )
+            except ValueError:
+                is_valid = False
+            if not is_valid:
+                message = f"`{name}` needs an HTTP URL without credentials, or a command with balanced quotes"
+                raise click.BadParameter(message, param_hint="--mcp")
+        variables = {}
+        for name, has_value, value in (it.partition("=") for it in mcp_env):
+            if not has_value and name not in os.environ:
+                raise click.BadParameter(f"the variable `{name}` is not set", param_hint="--mcp-env")
+            variables[name] = value if has_value else os.environ[name]
+        for name in (it for it in mcp_secrets if not _URL.match(mcp.get(it, ""))):
+            raise click.BadParameter(f"`--mcp` gives no URL for `{name}`", param_hint="--mcp-secrets")
+        function(mcp=McpOptions(mcp, variables, mcp_secrets), **others)
+
+    return wrapper
+
+
+@click.command()
+@click.argument("agent", default="")
+@repo_option
+@click.option("-m", "--message", callback=read_message, help="Send one message and exit. `-` reads stdin.")
+@click.option("--continue", "resume", is_flag=True, help="Continue the latest conversation.")
+@secrets_option
 @click.option("--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents.")
 @click.option(
     "--base-url",
@@ -70,9 +126,10 @@ def _parse_skills(
     "skills",
     multiple=True,
     metavar="NAME=DIR",
-    callback=_parse_skills,
+    callback=_parse_assignments,
     help="Replace or add a skill from a local directory. Can be repeated.",
 )
+@mcp_options
 @output_option
 @color_option
 def command(
@@ -83,14 +140,16 @@ def command(
     secrets: Path | None,
     model: str,
     base_url: str,
-    skills: dict[str, Path],
+    skills: dict[str, str],
+    mcp: McpOptions,
     output: str,
     color: str,
 ) -> None:
     """Chat with an agent from the working tree. No commit, server or cluster is needed.
 
-    AGENT is an agent's name or NAMESPACE/HARNESS/NAME. Omit it if the project has one top-level agent.
+    AGENT is an agent's name or NAMESPACE/NAME. Omit it if the project has one top-level agent.
     The agent runs in local processes, without a sandbox. Nothing is written to the project.
+    In the chat, /reload applies your edits, /retry repeats the last message and /tools lists the tools.
 
     Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
     These variables are sent only to their provider's own host.
@@ -100,62 +159,118 @@ def command(
       kagent-apply run
       kagent-apply run assistant -m "What can you do?"
       kagent-apply run --base-url http://localhost:11434/v1 --model qwen3
+      kagent-apply run --mcp git="uvx mcp-server-git" --mcp tickets=none
     """  # noqa: D301
-    project = _open_project(repo)
-    plan = _render(project, agent, color)
+    if re.search(r"[\s?]", agent):
+        raise ConfigError("the argument must be an agent's name", "to send a message, use `-m MESSAGE`")
+    directories = {name: Path(os.path.expanduser(it)) for name, it in skills.items()}  # noqa: PTH111 - cannot raise
+    workspace = Workspace(open_project(repo).path, directories, color)
+    if workspace.report_errors(agent):
+        raise click.exceptions.Exit(ExitCode.FINDINGS)
 
     # Imported late so that --help and errors in manifests do not wait for the server's libraries.
-    from kagent_apply.cli.preview.agent import build_revision
     from kagent_apply.cli.preview.session import Conversation, open_session
     from kagent_apply.cli.terminal import Terminal
-    from kagent_runtime import ENGINES
 
-    pair = choose_agent(agent, plan.pairs) if agent else ""
+    pairs = workspace.plan.pairs
+    pair = choose_agent(agent, pairs) if agent else ""
     if resume:
-        conversation = Conversation.latest(project.path, pair)
+        conversation = Conversation.latest(workspace.path, pair)
     else:
-        conversation = Conversation.new(project.path, pair or choose_agent("", _top_level_pairs(plan)))
+        conversation = Conversation.new(
+            workspace.path, pair or choose_agent("", workspace.top_level_agents())
+        )
     conversation.model = model or conversation.model
     conversation.base_url = base_url or conversation.base_url
-    pair = choose_agent(conversation.pair, plan.pairs)
-    revision = build_revision(plan.revision(pair), pair, project.path, skills)
-    if variants := {member.adapter for member in revision.members} - ENGINES.keys():
-        hint = "attach the template to a Harness of the `kagent`, `python`, `claude` or `codex` variant"
-        raise ConfigError(f"`run` does not support the `{min(variants)}` variant", hint)
+    pair = choose_agent(conversation.pair, pairs)
+    check_names(mcp.replacements, workspace.plan.servers)
+    revision = workspace.revision(pair)
+    _print_warnings(workspace, pair, mcp)
 
     for number in (signal.SIGTERM, signal.SIGHUP):  # Unwind the stack, so that the actors are stopped.
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, lambda received, _frame: sys.exit(128 + received))
     endpoint = f", using {conversation.base_url}" if conversation.base_url else ""
-    name = dict(zip(plan.pairs, shorten_names(plan.pairs), strict=True))[pair]
+    name = shorten_names(pairs)[pairs.index(pair)]
     click.echo(f"Starting {name} locally (not a sandbox){printable(endpoint)}", err=True)
-    with open_session(conversation, revision, secrets) as session:
+    with open_replacements(mcp) as servers, open_session(conversation, revision, secrets, servers) as session:
         instance = session.instance
         if instance.prepared_revision != revision.revision:
             click.echo(
                 "warning: the agent has changed, but this conversation keeps its original revision\n"
-                "  hint: omit `--continue` to try the changes",
+                "  hint: type `/reload` in the chat, or omit `--continue`",
                 err=True,
             )
         if message is None:
-            click.echo(f"Logs: kagent-apply logs {instance.id[-8:]}", err=True)
+            short = instance.id[-8:]
+            click.echo(f"Details: kagent-apply transcript {short}, kagent-apply logs {short}", err=True)
         again = ["kagent-apply", "run", "--continue", *(["--repo", repo] if repo != "." else [])]
-        again += [*(["--secrets", str(secrets)] if secrets else []), "-m"]
-        converse(
-            Terminal(
-                session.client,
-                instance.namespace,
-                instance.id,
-                detect_screen(color),
-                output,
-                shlex.join(again),
-                conversation.switch_to,
-            ),
-            message,
+        again += ["--secrets", str(secrets)] if secrets else []
+        again += (word for name, path in skills.items() for word in ("--skill", f"{name}={path}"))
+        again += _repeat_mcp_options(mcp)
+        terminal = Terminal(
+            session.client,
+            instance.namespace,
+            instance.id,
+            detect_screen(color),
+            output,
+            shlex.join([*again, "-m"]),
+            conversation.switch_to,
+            _Development(workspace, pair, session, servers, secrets),
         )
+        converse(terminal, message)
+        if message is None and sys.stdin.isatty():
+            click.echo(printable(f"To continue: {shlex.join(again)}"), err=True)
 
 
-def _open_project(repo: str) -> Project:
+@dataclass(slots=True)
+class _Development:
+    """Gives the chat's `/reload` and `/tools` access to the working tree."""
+
+    workspace: Workspace
+    pair: str
+    session: Session
+    servers: Mapping[str, Endpoint | None]
+    secrets: Path | None
+
+    def has_new_edits(self, instance_id: str) -> bool:
+        if not self.workspace.has_edits():
+            return False
+        try:
+            self.workspace.compile()
+            return self.workspace.revision(self.pair).revision != self._revision_of(instance_id)
+        except (RenderError, ConfigError):
+            return True  # `/reload` shows the error.
+
+    def reload(self, instance_id: str) -> bool:
+        self._compile()
+        self.workspace.report_warnings(self.pair)
+        before, revision = self._revision_of(instance_id), self.workspace.revision(self.pair)
+        self.session.update(instance_id, revision)
+        return before != revision.revision
+
+    def describe_tools(self, instance_id: str) -> Iterator[str]:
+        from kagent_apply.backends.local.secrets import Secrets, read_secrets
+
+        self._compile()
+        secrets = read_secrets(self.secrets) if self.secrets else Secrets()
+        yield from self.workspace.describe_tools(self.pair, self.servers, secrets)
+        if self.workspace.revision(self.pair).revision != self._revision_of(instance_id):
+            yield "This list includes your edits. Type /reload to apply them."
+
+    def _compile(self) -> None:
+        self.workspace.compile()
+        if self.workspace.report_errors(self.pair) or self.pair not in self.workspace.plan.pairs:
+            raise ConfigError(
+                "the edited agent cannot run, so the conversation is unchanged", "fix it and try again"
+            )
+
+    def _revision_of(self, instance_id: str) -> str:
+        return self.session.client.get(self.session.instance.namespace, instance_id).prepared_revision
+
+
+def open_project(repo: str) -> Project:
+    """Open the one project at `repo`. Raise ConfigError or RenderError if there is not exactly one."""
     projects = kagent_render.Project.discover(repo)
     if len(projects) > 1:
         options = ", ".join(f"`--repo {shlex.quote(os.path.relpath(it.path))}`" for it in projects)
@@ -163,39 +278,28 @@ def _open_project(repo: str) -> Project:
     return projects[0] if projects else kagent_render.Project.open(repo)  # `open` reports that there is none
 
 
-def _render(project: Project, agent: str, color: str) -> Plan:
-    """Compile the project and print its warnings. Exit if it has errors."""
-    plan = project.preview()
-    runnable, shown = plan.writable, [it for it in plan.diagnostics if it.severity is not Severity.INFO]
-    if runnable and any(it.is_error for it in shown):
-        # The preview of a `kagent/v1` project omits agents that kagent-runtime cannot run. The others work.
-        runnable = (
-            bool(plan.pairs) and choose_agent(agent, [str(it.pair) for it in plan.report.pairs]) in plan.pairs
+def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
+    workspace.report_warnings(pair)
+    if (config := workspace.plan.report.root.config) and config.replaces_runtimes:
+        note = "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes"
+        click.echo(note, err=True)
+    for server in (it for it in workspace.servers(pair).values() if it.name not in mcp.replacements):
+        problem, hint = (
+            "has an address in the cluster, which this machine cannot reach",
+            suggest_replacement(server),
         )
-        shown = [it for it in shown if not (runnable and it.is_error)]
-    if shown:
-        colored = use_color(color, sys.stderr)
-        lines = SourceExcerpts(plan.report.root.checkout.read_source).line
-        text = format_diagnostics(
-            shown, Style(colored), lines, lambda path: os.path.relpath(project.path / path)
-        )
-        click.echo(f"{text}\n", err=True, color=colored)
-    if not runnable:
-        raise click.exceptions.Exit(ExitCode.FINDINGS)
-    if (config := plan.report.root.config) and config.replaces_runtimes:
-        click.echo(
-            "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes",
-            err=True,
-        )
-    return plan
+        if not server.url:
+            problem, hint = (
+                "is not in the project, so it is left out",
+                f"add `--mcp {server.name}=URL|COMMAND`",
+            )
+        if hint:
+            click.echo(f"warning: the MCP server `{server.name}` {problem}\n  hint: {hint}", err=True)
 
 
-def _top_level_pairs(plan: Plan) -> list[str]:
-    """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
-    children = {
-        f"{pair.rpartition('/')[0]}/{template.name}"
-        for pair in plan.pairs
-        for template in plan.revision(pair).lock.templates
-        if template.path
-    }
-    return [pair for pair in plan.pairs if pair not in children or plan.revision(pair).lock.agent]
+def _repeat_mcp_options(mcp: McpOptions) -> Iterator[str]:
+    """Yield the arguments that give the same options again, without the values that may be credentials."""
+    for name, value in mcp.replacements.items():
+        yield from ("--mcp", f"{name}={value.partition('?')[0] if _URL.match(value) else value}")
+    yield from (word for name in mcp.environment for word in ("--mcp-env", name))
+    yield from (word for name in mcp.keep_secrets for word in ("--mcp-secrets", name))

@@ -9,21 +9,24 @@ import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 import click
 from a2a.types import a2a_pb2
+from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.cli import approvals
-from kagent_apply.cli.chat_commands import ChatCommands, is_command
-from kagent_apply.cli.output import Screen, format_task_state, serialize_response
+from kagent_apply.cli.chat_commands import ChatCommands, Development, is_command
+from kagent_apply.cli.output import Screen, format_task_state, serialize_values
 from kagent_apply.cli.views import MarkdownView, PlainView, View, sanitize
 from kagent_apply.client import Client
-from kagent_apply.errors import ConfigError, RequestError
+from kagent_apply.errors import ApplyError, RequestError
 from kagent_render.common.console import print_error
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
 from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.protocol import (
+    TRANSCRIPT_EXTENSION,
     WAITING_STATES,
     Activity,
     apply_event,
@@ -36,6 +39,7 @@ from kagent_runtime.usage import read_usage
 _KINDS: Final = {"shared": "Shared agent", "dedicated": "Dedicated agent"}
 _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "failed": ("✗", "red")}
 _RECENT_TURNS: Final = 3
+_SHOWN_LENGTH: Final = 500
 
 
 @dataclass(slots=True)
@@ -51,6 +55,7 @@ class Terminal:
     """The command that hints suggest for sending another message, if it is not `kagent-apply send ID`."""
     on_switch: Callable[[str], None] | None = None
     """Called with an instance's ID when `/fork` or `/switch` moves the chat to that instance."""
+    development: Development | None = None
 
     def send(self, text: str, message_id: str | None = None) -> bool:
         """Send a message, print the reply, and return whether the task completed successfully.
@@ -68,16 +73,25 @@ class Terminal:
             sent, except after a failed command such as `/fork`, when they could reach the wrong instance.
         """
         interactive, succeeded = sys.stdin.isatty(), True
-        task, commands = a2a_pb2.Task(), ChatCommands(self.client, self.namespace, self.screen)
+        task, commands = (
+            a2a_pb2.Task(),
+            ChatCommands(self.client, self.namespace, self.screen, self.development),
+        )
         if interactive:
             with suppress(KeyboardInterrupt):  # Ctrl-C at a pending approval cancels only that task.
                 self._show_recent_turns()
         for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
+            if text.strip() in ("/exit", "/quit"):
+                break
             if not text.strip():
                 continue
             try:
-                if not is_command(text):
-                    task = self._exchange(text.rstrip("\r\n"))
+                if text.strip() == "/retry" or not is_command(text):
+                    if self.development and self.development.has_new_edits(self.instance_id):
+                        click.echo(
+                            "note: the agent's files have changed; type /reload to apply them", err=True
+                        )
+                    task = self._retry() if is_command(text) else self._exchange(text.rstrip("\r\n"))
                     succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
                 elif not self._run_command(commands, text) and not interactive:
                     return False
@@ -99,10 +113,21 @@ class Terminal:
                 self.instance_id = target
                 if self.on_switch:
                     self.on_switch(target)
-        except (ConfigError, RequestError) as error:
+        except (ApplyError, RenderError) as error:
             print_error(error.message, error.hint)
             return False
         return True
+
+    def _retry(self) -> a2a_pb2.Task:
+        """Send the message of the latest task again. If that task is still waiting, cancel it first."""
+        task = self._latest_task()
+        if not task.history:
+            raise RequestError("there is no message to send again", "type a message first")
+        if task.status.state in WAITING_STATES:
+            self._cancel(task.id)
+        return self._ask_user(
+            self._stream("\n".join(part.text for part in task.history[0].parts), a2a_pb2.Task())
+        )
 
     def _exchange(self, text: str, message_id: str | None = None) -> a2a_pb2.Task:
         """Send a message or an answer, and show its task until it ends or needs another message."""
@@ -178,8 +203,19 @@ class Terminal:
         elif task.status.state in WAITING_STATES:
             click.echo(f"? {sanitize(_status_text(task))}", err=True)
         if self.output != "table":
-            click.echo(serialize_response(a2a_pb2.SendMessageResponse(task=task), self.output))
+            click.echo(serialize_values(self._describe(task), self.output))
         return task
+
+    def _describe(self, task: a2a_pb2.Task) -> dict[str, Any]:
+        """Return a task as JSON data, with its turn of the transcript unless the caller may only send."""
+        values = MessageToDict(a2a_pb2.SendMessageResponse(task=task))
+        try:
+            turn = self.client.get_turn(self.namespace, self.instance_id, task.id)
+            values["task"].setdefault("metadata", {})[TRANSCRIPT_EXTENSION] = turn
+        except RequestError as error:
+            if error.code != "PERMISSION_DENIED":
+                raise
+        return values
 
     def _report_outcome(self, task: a2a_pb2.Task) -> bool:
         if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
@@ -237,7 +273,7 @@ class Terminal:
     def _show_recent_turns(self) -> None:
         tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=_RECENT_TURNS).tasks
         click.echo("Ctrl-C cancels a turn, Alt-Enter adds a line, Ctrl-D exits.", err=True)
-        click.echo("/checkpoint saves the conversation, and /fork starts a copy from there.", err=True)
+        click.echo("/help lists the commands.", err=True)
         for task in reversed(tasks if self.output == "table" else ()):
             text = "".join(part.text for message in task.history[:1] for part in message.parts)
             click.echo(f"\n> {sanitize(text)}", err=True)
@@ -274,8 +310,6 @@ def _prompt(screen: Screen) -> Iterator[str]:
             continue
         except EOFError:
             return
-        if text.strip() in ("/exit", "/quit"):
-            return
         yield text
 
 
@@ -290,7 +324,8 @@ def _show_activity(view: View, activity: Activity) -> None:
     if activity.phase == "started":
         line += f" ({_KINDS.get(activity.kind, activity.kind)})"
     if activity.detail:
-        line += f": {' '.join(activity.detail.split())}"
+        line += f": {' '.join(activity.detail[:_SHOWN_LENGTH].split())}"
+        line += "…" if len(activity.detail) > _SHOWN_LENGTH else ""
     view.note(printable(line), style)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from typing import Final
 
 import click
@@ -86,7 +87,7 @@ class MarkdownView:
     def __init__(self, color: bool) -> None:
         self._console = Console(color_system="auto" if color else None)
         self._pending = ""
-        self._spinner = Spinner("dots", style="dim")
+        self._spinner, self._started = Spinner("dots", style="dim"), time.monotonic()
         self._live = Live(self, console=self._console, transient=True, refresh_per_second=10)
         self._live.start()
 
@@ -115,6 +116,7 @@ class MarkdownView:
     def __rich_console__(self, console: Console, _options: ConsoleOptions) -> RenderResult:
         # Lines that have scrolled off the screen cannot be redrawn, so show only the end of a long block.
         yield SegmentLines(self._render(self._pending)[-max(1, console.height - 2) :], new_lines=True)
+        self._spinner.update(text=Text(f"Working, {time.monotonic() - self._started:.0f} s", "dim"))
         yield self._spinner
 
     def _flush(self) -> None:

@@ -9,7 +9,8 @@ import re
 import secrets
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from typing import Final
+from dataclasses import replace
+from typing import Any, Final
 from uuid import uuid4
 
 from a2a.types import a2a_pb2
@@ -24,8 +25,9 @@ from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, status_of
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
+from kagent_apply.conversations.transcript import describe_turn
 from kagent_apply.model.errors import Reason
-from kagent_apply.model.instance import Instance, LifecycleStatus, share_digest
+from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, share_digest
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.tasks import Conflict, Event, MemberTask, NewTask, Status, StoredTask, TaskStore
@@ -114,6 +116,7 @@ class Conversations:
             status=status_of(first),
             parent=parent,
             timeout=timeout,
+            revision=instance.revision,
         )
         while True:
             # If the client disconnects during the commit, the task must still start.
@@ -126,6 +129,11 @@ class Conversations:
                     )
                 case LifecycleStatus() as status:
                     raise errors.wrong_state(status)
+                case Conflict.UPDATED:
+                    name = InstanceName(instance.agent.namespace, instance.id)
+                    current = await asyncio.to_thread(self._store.instance, name)
+                    instance = current or instance
+                    new = replace(new, revision=instance.revision)
                 case Conflict.BUSY if parent:
                     await asyncio.sleep(self._limits.poll_interval)
                 case Conflict.BUSY:
@@ -180,6 +188,10 @@ class Conversations:
     async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Return a task in its current state, without contacting the actor."""
         return await asyncio.to_thread(lambda: self._build(instance, self._find(instance, path, task_id)))
+
+    async def describe(self, instance: Instance, task_id: str) -> dict[str, Any]:
+        """Return a task of the root agent as a turn of a transcript."""
+        return await asyncio.to_thread(lambda: describe_turn(self._tasks, self._find(instance, "", task_id)))
 
     async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Stop an open task and return its final state, which is COMPLETED if the agent finished first."""

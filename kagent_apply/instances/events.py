@@ -23,6 +23,7 @@ class Phase(StrEnum):
     RESUME = "resume"
     SUSPEND = "suspend"
     SNAPSHOT = "snapshot"
+    UPDATE = "update"
     DELETE = "delete"
     WHOLE = "whole"
     TAKE_OVER = "take-over"

@@ -31,6 +31,7 @@ from kagent_apply.instances.executor import (
 )
 from kagent_apply.instances.lease import Clock, OperationLimits, system_clock
 from kagent_apply.instances.steps import DrainTasks, instance_name
+from kagent_apply.instances.updates import begin_update, check_update
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.model.checkpoint import as_fork
 from kagent_apply.model.errors import DriverError
@@ -68,7 +69,7 @@ _UUID_RANDOM_MASK: Final = (1 << 76) - 1 - (0b11 << 62)
 
 
 class Operations:
-    """Creates, suspends, resumes and deletes instances. Thread-safe.
+    """Creates, suspends, resumes, updates and deletes instances. Thread-safe.
 
     Each request waits up to `timeout` seconds and raises OperationError on failure. After a timeout, the
     operation continues in the background. Once `start` has been called, an operation that is interrupted
@@ -134,6 +135,13 @@ class Operations:
         """Delete an instance and its actors, and return the instance's record in the state DELETED."""
         return self._change(Operation.DELETE, creator, name, timeout)
 
+    def update(self, creator: str, name: InstanceName, timeout: float) -> Instance:
+        """Move an instance and its sub-agents to the revision that new instances get, and keep its history.
+
+        The update is refused while a task is open, or if the engine or the Dedicated agents differ.
+        """
+        return self._change(Operation.UPDATE, creator, name, timeout)
+
     def start(self) -> None:
         """Start the threads that renew leases and resume operations that no replica is executing."""
         self._loops.start()
@@ -173,6 +181,8 @@ class Operations:
                 outcome = self._decide(operation, instance)
                 if instance is None or not isinstance(outcome, Claimed):
                     result = self._resolve_without_claim(instance, outcome, waiter)
+                elif operation is Operation.UPDATE:
+                    result = self._claim_update(instance, outcome.status, waiter)
                 else:
                     result = self._claim(instance, outcome.status, waiter)
                 if result is not None:
@@ -203,6 +213,17 @@ class Operations:
             lambda lease_request: self.executor.store.replace(instance, after, lease_request),
         )
         return await_claim(self.executor, instance_name(instance), run, waiter)
+
+    def _claim_update(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
+        revision, name = (
+            self._check_revision(self._revisions.serving(instance.agent)),
+            instance_name(instance),
+        )
+        if revision.revision == instance.revision:
+            return instance
+        check_update(self.executor, instance, revision)
+        run = self.executor.claim(name, begin_update(self.executor, instance, status, revision), revision)
+        return await_claim(self.executor, name, run, waiter)
 
     def _reserve(self, creator: str, request: CreateRequest) -> tuple[Run | None, _ReserveError | None]:
         """Store a new instance and start creating its actors in the background.
@@ -253,6 +274,9 @@ class Operations:
         )
         if revision is None:
             raise CheckpointGoneError
+        return self._check_revision(revision)
+
+    def _check_revision(self, revision: PreparedRevision | NotServed) -> PreparedRevision:
         if isinstance(revision, NotServed):
             raise from_not_served(revision)
         driver = self.executor.drivers(revision.target)

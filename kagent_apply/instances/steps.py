@@ -1,4 +1,4 @@
-"""The steps that create, suspend, resume and delete an instance's actors.
+"""The steps that create, suspend, resume, update and delete an instance's actors.
 
 The actors of Dedicated sub-agents start before their parent's actor and stop after it, so a running agent
 can always reach its sub-agents. Every step is idempotent, and an interrupted operation restarts from the
@@ -18,6 +18,7 @@ from kagent_apply.backends.substrate.driver import (
     ActorDriver,
     ActorName,
     ActorState,
+    ActorUpdater,
     ActorWaker,
     DriverLookup,
     SnapshotDriver,
@@ -149,11 +150,30 @@ def delete(context: StepContext) -> Instance:
     return context.finish(MemberProgress.DELETED)
 
 
+def update(context: StepContext) -> Instance:
+    """Suspend each actor and move it to the instance's new revision. The next task starts it again."""
+    driver = context.driver
+    if not isinstance(driver, ActorUpdater):
+        raise DriverRejectedError("the server cannot update Actors", "use a server with the same backend")
+    if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
+        raise templates_not_ready_error(context.revision.target)
+    for member in context.instance.members:
+        prepared, actor = context.prepared_member(member), _get_actor(context, member)
+        if actor is None:
+            raise _member_failure(member, FailureReason.ACTOR_MISSING)
+        actor = _call_existing(context, member, Phase.SUSPEND, partial(context.driver.suspend, actor))
+        actor = _call_existing(context, member, Phase.UPDATE, partial(driver.update, actor, prepared))
+        _call_existing(context, member, Phase.RESTRICT, partial(context.driver.restrict, actor, prepared))
+    context.record(tuple(replace(member, previous_template="") for member in context.instance.members))
+    return context.finish()
+
+
 STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
     Operation.CREATE: create,
     Operation.SUSPEND: suspend,
     Operation.RESUME: resume,
     Operation.DELETE: delete,
+    Operation.UPDATE: update,
 }
 
 
@@ -412,9 +432,14 @@ def _actor_name(context: StepContext, member: Member) -> ActorName:
 
 def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
     """Return the actor if its template and UID match the member; otherwise fail the instance."""
-    template = (actor.template_namespace, actor.actor_template)
-    expected = (context.instance.agent.namespace, member.actor_template)
-    if template != expected or (member.uid and actor.uid != member.uid):
+    expected = {
+        (context.instance.agent.namespace, it)
+        for it in (member.actor_template, member.previous_template)
+        if it
+    }
+    if (actor.template_namespace, actor.actor_template) not in expected or (
+        member.uid and actor.uid != member.uid
+    ):
         raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
     return actor
 

@@ -57,6 +57,8 @@ class Operation(IntEnum):
     DELETE = 4
     CHECKPOINT = 5
     """kagent's protobuf enum has no such value, so API responses show no operation."""
+    UPDATE = 6
+    """Like CHECKPOINT, it is not shown in API responses."""
 
 
 class Permission(IntEnum):
@@ -192,7 +194,8 @@ class Snapshot:
 class Member:
     """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes.
 
-    In a fork, `source` is the snapshot from which the actor starts.
+    In a fork, `source` is the snapshot from which the actor starts. During an update, the actor may still
+    use `previous_template`.
     """
 
     path: str
@@ -201,6 +204,7 @@ class Member:
     uid: str = ""
     progress: MemberProgress = MemberProgress.PLANNED
     source: Snapshot | None = None
+    previous_template: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,7 +223,7 @@ class Lease:
 class Instance:
     """A stored agent instance, updated by compare-and-swap on `version`.
 
-    `revision` is the digest of the revision it was created from and never changes. Timestamps are in UTC.
+    `revision` is the digest of its revision, which only an update changes. Timestamps are in UTC.
     If the instance is a fork, `forked_from` is the ID of its checkpoint.
     """
 

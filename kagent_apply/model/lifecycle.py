@@ -24,7 +24,9 @@ from kagent_apply.model.instance import (
     State,
 )
 
-ChangeOperation = Literal[Operation.SUSPEND, Operation.RESUME, Operation.DELETE, Operation.CHECKPOINT]
+ChangeOperation = Literal[
+    Operation.SUSPEND, Operation.RESUME, Operation.DELETE, Operation.CHECKPOINT, Operation.UPDATE
+]
 """An operation on an existing instance."""
 
 START_STATES: Final = {
@@ -32,6 +34,7 @@ START_STATES: Final = {
     Operation.RESUME: frozenset({State.SUSPENDED}),
     Operation.DELETE: frozenset({State.READY, State.SUSPENDED, State.FAILED}),
     Operation.CHECKPOINT: frozenset({State.READY, State.SUSPENDED}),
+    Operation.UPDATE: frozenset({State.READY, State.SUSPENDED}),
 }
 """The states in which each operation may begin, provided no other operation is in progress."""
 
@@ -41,7 +44,7 @@ END_STATES: Final = {
     Operation.RESUME: State.READY,
     Operation.DELETE: State.DELETED,
 }
-"""The state after each operation succeeds. CHECKPOINT does not change the state."""
+"""The state after each operation succeeds. CHECKPOINT and UPDATE do not change the state."""
 
 _CREATION_FAILURES: Final = frozenset({FailureReason.ACTOR_REFUSED, FailureReason.SNAPSHOT_UNUSABLE})
 
@@ -51,6 +54,7 @@ FAILURE_REASONS: Final = {
     Operation.RESUME: frozenset(FailureReason) - _CREATION_FAILURES,
     Operation.DELETE: frozenset({FailureReason.ACTOR_MISMATCH}),
     Operation.CHECKPOINT: frozenset[FailureReason](),
+    Operation.UPDATE: frozenset({FailureReason.ACTOR_MISSING, FailureReason.ACTOR_MISMATCH}),
 }
 """The reasons for which each operation may mark an instance FAILED.
 

@@ -22,6 +22,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.compiler.targets.base import manifest_path
 from kagent_render.manifests.paths import LOCK
 from kagent_render.sources.git.errors import ObjectError, RefError
+from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
@@ -94,7 +95,8 @@ class CommitReader:
         self.root = root
         self._repository = repository
         self._trees = TreeCache(repository)
-        self._skills = SkillLoader(self._trees) if load_skills else None
+        local = repository.path if type(repository) is LocalRepository else None
+        self._skills = SkillLoader(self._trees, local) if load_skills else None
         self._lister = PairLister(self._trees, root)
         self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
             GenerationalCache()

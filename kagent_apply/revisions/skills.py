@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 import kagent_render
@@ -54,11 +55,12 @@ def _pack(files: MemoryFiles) -> bytes:
 class SkillLoader:
     """Loads skills from a commit's vendored store, or downloads them from OCI, Git or S3.
 
-    Revisions that use the same skill share one copy in memory.
+    Revisions that use the same skill share one copy in memory. `local` is the served repository, if it is on
+    this machine.
     """
 
-    def __init__(self, trees: TreeCache) -> None:
-        self._trees = trees
+    def __init__(self, trees: TreeCache, local: Path | None = None) -> None:
+        self._trees, self._local = trees, local
         self._archives: GenerationalCache[str, bytes] = GenerationalCache()
         self._failures: dict[object, RenderError] = {}
 
@@ -95,7 +97,7 @@ class SkillLoader:
         files = _TreeFiles(self._trees, tree) if tree else _DEFAULT_PROJECT
         if key not in self._failures:
             try:
-                return pack_skills(kagent_render.load_skills(lock, files))
+                return pack_skills(kagent_render.load_skills(lock, files, repository=self._local))
             except RenderError as error:
                 self._failures[key] = error
         raise self._failures[key]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -19,7 +20,7 @@ from kagent_apply.server.auth.policy import SharedAction
 from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
 from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
 from kagent_apply.server.rpc import RpcContext, RpcMethod
-from kagent_runtime.protocol import AFTER_HEADER, TERMINAL_STATES
+from kagent_runtime.protocol import AFTER_HEADER, SENDER_KEY, TERMINAL_STATES, TRANSCRIPT_EXTENSION
 
 A2A: Final = a2a.DESCRIPTOR.services_by_name["A2AService"]
 
@@ -129,10 +130,16 @@ class A2AHandlers:
                 await call.incoming.write(event)
 
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
-        """Return the current state of the requested task."""
+        """Return a task's current state and, if the extension is requested, its turn of the transcript."""
         _check_history_length(request.history_length)
         instance = await self._authorize(call, request.tenant, SharedAction.GET)
-        return apply_history_length(await self.conversations.get(instance, request.id), request)
+        task = await self.conversations.get(instance, request.id)
+        if any(TRANSCRIPT_EXTENSION in it for it in call.incoming.header_values("a2a-extensions")):
+            # As text, because protobuf would turn the integers in tool arguments into floats.
+            task.metadata[TRANSCRIPT_EXTENSION] = json.dumps(
+                await self.conversations.describe(instance, task.id)
+            )
+        return apply_history_length(task, request)
 
     async def list(self, request: a2a.ListTasksRequest, call: RpcContext) -> a2a.ListTasksResponse:
         """Return a page of tasks, newest first."""
@@ -155,6 +162,8 @@ class A2AHandlers:
             raise RpcError(_NO_PUSH)
         call.request_id = request.message.message_id
         instance = await self._authorize(call, request.tenant, SharedAction.SEND)
+        if request.message.task_id and call.caller:  # The transcript shows who approved a call.
+            request.message.metadata[SENDER_KEY] = call.caller.subject
         return instance, await self.conversations.send(instance, request.message)
 
     async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:

@@ -6,13 +6,17 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Final
 
 from kagent_apply.backends.local.driver import Preview
+from kagent_apply.model.instance import InstanceName
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_render.common.net import Deadline
+
+_UPDATE_SECONDS: Final = 120.0
 
 
 @contextmanager
@@ -73,6 +77,10 @@ class RunningServer:
     def reload(self) -> None:
         """Reload the access control files, reopen the audit log and trigger a Git poll."""
         self._components.reload()
+
+    def update(self, creator: str, name: InstanceName) -> None:
+        """Move an instance to its agent's current revision. Raise OperationError if that is refused."""
+        self._components.dependencies.operations.update(creator, name, _UPDATE_SECONDS)
 
     def drain(self) -> bool:
         """Stop accepting requests, and wait up to `Settings.drain` seconds for running ones.

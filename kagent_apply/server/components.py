@@ -22,6 +22,7 @@ from kagent_apply.backends.local.driver import (
     Preview,
     open_local_driver,
 )
+from kagent_apply.backends.local.overrides import RunOverrides
 from kagent_apply.backends.local.secrets import Secrets, read_secrets
 from kagent_apply.backends.substrate import v1, v1alpha1
 from kagent_apply.backends.substrate.driver import ActorDriver, DriverLookup, Route
@@ -132,7 +133,7 @@ def _build_components(
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    overrides = preview.overrides if preview else None
+    overrides = preview.overrides if preview else RunOverrides(settings.model, settings.base_url, os.environ)
     driver = open_actor_driver(
         settings, directory / "substrate", instrument, tools_url=tools.url, overrides=overrides
     )

@@ -231,7 +231,7 @@ def instance_message(instance: Instance) -> AgentInstance:
     As in kagent, `prepared_revision` is left empty if the instance was deleted.
     """
     agent, status = instance.agent, instance.status
-    operation = None if status.operation is Operation.CHECKPOINT else status.operation
+    operation = None if status.operation in (Operation.CHECKPOINT, Operation.UPDATE) else status.operation
     message = AgentInstance(
         id=instance.id,
         namespace=agent.namespace,

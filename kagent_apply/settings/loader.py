@@ -128,7 +128,7 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires an external Substrate", "set `--substrate` to its address"
             )
-    for name in ("commands", "echo", "secrets"):
+    for name in ("commands", "echo", "secrets", "model", "base_url"):
         if getattr(settings, name) and not settings.embedded:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires `--substrate embedded`", f"remove `{flag_name(name)}`"

@@ -170,6 +170,10 @@ class Settings(BaseModel):
     secrets: Path | None = _setting(
         None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."
     )
+    model: str = _setting("", "NAME", "Use this model for every agent. Local backend only.")
+    base_url: Annotated[str, AfterValidator(_validate_base_url)] = _setting(
+        "", "URL", "Use this OpenAI-compatible endpoint for every agent. Local backend only."
+    )
     commands: Path | None = _setting(
         None, "FILE", "YAML file that maps images to local commands. Local backend only."
     )

@@ -18,6 +18,7 @@ from kagent_apply.store.interface import CheckpointGoneError, LeaseRequest
 from kagent_apply.store.schema import (
     CHECKPOINT,
     INSTANCE,
+    PREPARED_REVISION,
     TASK,
     TASK_EVENT,
     Now,
@@ -30,9 +31,16 @@ _CREATING: Final = CHECKPOINT.c.state == CheckpointState.CREATING.value
 _READY: Final = CHECKPOINT.c.state == CheckpointState.READY.value
 _DELETING: Final = CHECKPOINT.c.state == CheckpointState.DELETING.value
 
-_SELECT: Final[Select[Any]] = select(
-    CHECKPOINT, *INSTANCE.c["namespace", "harness", "agent_template", "creator", "revision", "labels"]
-).join_from(CHECKPOINT, INSTANCE)
+_SELECT: Final[Select[Any]] = (
+    select(
+        CHECKPOINT,
+        *INSTANCE.c["namespace", "harness", "agent_template", "creator", "labels"],
+        # A checkpoint keeps its revision when its instance is updated. A deleted one has none.
+        func.coalesce(PREPARED_REVISION.c.revision, INSTANCE.c.revision).label("revision"),
+    )
+    .join_from(CHECKPOINT, INSTANCE)
+    .outerjoin(PREPARED_REVISION, PREPARED_REVISION.c.key == CHECKPOINT.c.revision_key)
+)
 _INSERT: Final = queries.InsertIfAbsent(CHECKPOINT, CHECKPOINT.c.request_key)
 
 _FORK: Final = INSTANCE.alias("fork")

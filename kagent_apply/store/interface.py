@@ -24,6 +24,10 @@ class CheckpointGoneError(ApplyError):
     """A fork cannot be created, because its checkpoint has been deleted."""
 
 
+class TaskOpenError(ApplyError):
+    """An instance cannot be updated, because one of its tasks is running or waiting for input."""
+
+
 @dataclass(frozen=True, slots=True)
 class LeaseRequest:
     """A request by the replica `holder` for a lease that lasts `seconds`."""

@@ -40,7 +40,7 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.model.requests import Page, ShareName
-from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.schema import (
     CHECKPOINT,
     INSTANCE,
@@ -392,6 +392,24 @@ def ensure_skills(connection: Connection, revision: PreparedRevision) -> None:
     for digest in sorted(revision.skills.keys() - set(connection.scalars(_LIST_SKILLS, {"target_key": key}))):
         row = {"revision_key": key, "digest": digest, "archive": revision.skills[digest]}
         _INSERT_SKILL.execute(connection, row)
+
+
+def switch_revision(
+    connection: Connection, before: Instance, after: Instance, revision: PreparedRevision, lease: LeaseRequest
+) -> Instance | None:
+    """Replace an instance and its revision. Return None on conflict. Raise TaskOpenError during a turn."""
+    # Accepting a message locks the same row, so no task can start between the check and the switch.
+    same = INSTANCE.c.id == before.id
+    if connection.scalar(select(INSTANCE.c.version).where(same).with_for_update()) != before.version:
+        return None
+    if connection.scalar(select(exists().where(TASK.c.instance == before.id, TASK.c.ended_at.is_(None)))):
+        raise TaskOpenError
+    ensure_revision(connection, revision)
+    ensure_skills(connection, revision)
+    values = {"revision": after.revision, "revision_key": pinned_revision_key(after)}
+    connection.execute(update(INSTANCE).where(same).values(values))
+    delete_revision_if_unused(connection, before.agent, before.revision)
+    return replace_instance(connection, before, after, lease)
 
 
 def find_skill(connection: Connection, agent: AgentName, revision: str, digest: str) -> bytes | None:

@@ -382,7 +382,7 @@ def _digest(*parts: str | Label | None) -> bytes:
 
 
 def immutable_values(instance: Instance) -> Values:
-    """Return the column values that never change after an instance is created."""
+    """Return the column values that ordinary writes never change. Only an update changes the revision."""
     agent = instance.agent
     return {
         "id": instance.id,
@@ -519,6 +519,7 @@ def _member_value(member: Member) -> Values:
         "uid": member.uid,
         "progress": member.progress.value,
         **({"source": dataclasses.asdict(member.source)} if member.source else {}),
+        **({"previous_template": member.previous_template} if member.previous_template else {}),
     }
 
 

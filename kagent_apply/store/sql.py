@@ -104,6 +104,18 @@ class SqlStore:
         statement = partial(queries.replace_instance, before=before, after=after, lease_request=lease_request)
         return self.database.write_one(statement)
 
+    def switch_revision(
+        self, before: Instance, after: Instance, revision: PreparedRevision, lease_request: LeaseRequest
+    ) -> Instance | None:
+        """Do the same as `replace`, but also store `revision` and make it the instance's revision.
+
+        Raises:
+            TaskOpenError: A task of the instance is running or waiting for input.
+        """
+        return self.database.write(
+            lambda connection: queries.switch_revision(connection, before, after, revision, lease_request)
+        )
+
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
         """Extend the lease on an instance's operation, and return the instance with its new `version`.
 

@@ -53,6 +53,7 @@ class Conflict(Enum):
     BUSY = auto()
     WAITING = auto()
     PARENT_ENDED = auto()
+    UPDATED = auto()
 
 
 class Status(NamedTuple):
@@ -91,7 +92,10 @@ class StoredTask(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NewTask:
-    """A task to insert. `parent` is the ID of the calling agent's task, and `timeout` is in seconds."""
+    """A task to insert. `parent` is the ID of the calling agent's task, and `timeout` is in seconds.
+
+    If `revision` is set, the task is accepted only while the instance has that revision.
+    """
 
     id: str
     instance: str
@@ -102,6 +106,7 @@ class NewTask:
     status: Status
     parent: str = ""
     timeout: float | None = None
+    revision: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,6 +244,12 @@ class TaskStore:
     def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
         """Return a task's events in order, starting with number `after + 1`."""
         return [data for (data,) in self._read(_EVENTS, task_key=key, after=after, limit=limit)]
+
+    def children(self, task: StoredTask) -> list[StoredTask]:
+        """Return the tasks that a task gave to its Dedicated agents, oldest first."""
+        owner = select(TASK.c.instance).where(TASK.c.key == task.key).correlate(None).scalar_subquery()
+        query = _SELECT.where(TASK.c.instance == owner, TASK.c.parent == task.id).order_by(TASK.c.key)
+        return [StoredTask(*row) for row in self._read(query)]
 
     def last_numbers(self, keys: Sequence[int]) -> dict[int, int]:
         """Return the sequence number of each task's latest event, by task key. Omit deleted tasks."""
@@ -457,6 +468,8 @@ def _admit(
         return StoredTask(*columns) if digest == new.message_digest else Conflict.MESSAGE_ID_USED
     if not admits_messages(status := read_instance(row).status):
         return status
+    if new.revision not in ("", row["revision"]):
+        return Conflict.UPDATED
     if new.parent and not connection.execute(_LOCK_PARENT, {**instance, "parent": new.parent}).first():
         return Conflict.PARENT_ENDED
     if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():

@@ -92,6 +92,7 @@ class FetchOptions:
         jobs: Maximum number of parallel downloads.
         context: Size limits and timeouts.
         on_progress: Called with a status message and the completed fraction.
+        read_local: Reads an artifact from the project's own Git repository, or returns None.
     """
 
     store: ArtifactStore
@@ -101,6 +102,7 @@ class FetchOptions:
     jobs: int = 8
     context: FetchContext = field(default_factory=FetchContext)
     on_progress: Callable[[str, float], None] = lambda *_: None
+    read_local: Callable[[ArtifactSource], Package | None] = lambda _: None
 
 
 def resolve_sources(
@@ -119,7 +121,7 @@ def resolve_sources(
 
 
 def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
-    """Return an artifact from the vendored store or else the cache, or None if neither has it.
+    """Return an artifact from the vendored store, the local repository or the cache, or else None.
 
     If the copy is corrupt, return an ArtifactError so that a new download does not hide the problem.
     """
@@ -127,6 +129,8 @@ def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None
         vendored = options.store.get(source)
         if vendored is not None:
             return dataclasses.replace(vendored, location="the vendored store")
+        if (local := options.read_local(source)) is not None:
+            return dataclasses.replace(local, location="the local Git repository")
         settings = options.fetchers[type(source.origin)].settings(source.origin)
         cached = options.cache.get(source, settings)
         return dataclasses.replace(cached, location="the artifact cache") if cached is not None else None

@@ -86,6 +86,14 @@ class GitFetcher:
             raise _unsafe_commit_error(error, origin) from None
 
 
+def read_commit(repository: Path, commit: str, path: str) -> Package:
+    """Read the files under `path` from a local repository, with the same rules as for a download."""
+    limits = SizeLimits()
+    with closing(Objects(repository)) as objects:
+        root = parse_commit(commit, objects.read(commit, "commit")[1]).tree
+        return _checkout(_TreeWalker(objects, root, limits).collect([path]), objects, limits)
+
+
 def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Package:
     """Download the files under `paths` in a Git commit, along with the targets of their symlinks.
 

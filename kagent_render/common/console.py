@@ -97,6 +97,16 @@ def _report_bug(program: str, error: Exception) -> ExitCode:
     return ExitCode.BUG
 
 
+_SYNONYMS = {
+    "apply": ("render", "serve"),
+    "build": ("render",),
+    "lint": ("check",),
+    "plan": ("diff",),
+    "validate": ("check",),
+}
+"""The commands that users of other tools try, and our commands for the same job."""
+
+
 class LazyGroup(click.Group):
     """A command group that imports a command's module only when the command runs.
 
@@ -130,6 +140,16 @@ class LazyGroup(click.Group):
         module, attribute = self._locations.get(cmd_name, f"{cmd_name.replace('-', '_')}:command").split(":")
         command: click.Command = getattr(import_module(f"{self._package}.{module}"), attribute)
         return command
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
+        """Find the command for the arguments, and suggest one if its name is unknown."""
+        if args[0] not in self._summaries and not ctx.resilient_parsing and not args[0].startswith("-"):
+            from difflib import get_close_matches
+
+            known = [it for it in _SYNONYMS.get(args[0], ()) if it in self._summaries]
+            for name in (*known, *get_close_matches(args[0], self._summaries, 1)):
+                ctx.fail(f"No such command {args[0]!r}. Did you mean {name!r}?")
+        return super().resolve_command(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run a command and report its errors. Exit silently if the reader of the output closed the pipe."""

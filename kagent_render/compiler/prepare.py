@@ -31,6 +31,7 @@ from kagent_render.compiler.capabilities import CapabilityRecord, choose_record
 from kagent_render.compiler.credentials import policy_headers
 from kagent_render.compiler.env import Provenance
 from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedInventory, digest_specs
+from kagent_render.compiler.mistakes import find_mistakes
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.preview import replace_stock_runtimes, use_localhost
 from kagent_render.compiler.providers import Provider
@@ -119,6 +120,7 @@ class Preparation:
     agents: PlatformAgents
     entrypoints: tuple[EntryPoint, ...] = ()
     v0_agents: tuple[V0Agent, ...] = ()
+    packages: Packages = dataclasses.field(default_factory=dict)
 
     @property
     def inventory(self) -> Inventory:
@@ -150,6 +152,7 @@ def prepare(
     *,
     pins: ToolPins = NO_PINS,
     find_service: FindService = lambda *_: None,
+    adapt: Callable[[Inventory], Inventory] | None = None,
     strict: bool = False,
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
@@ -165,6 +168,7 @@ def prepare(
         resolve: Resolves the image references of plugins.
         pins: The tool pins of the root.
         find_service: Looks up a Service that a kagent 0.x agent uses.
+        adapt: For a preview, changes the validated objects before they are compiled.
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
@@ -185,7 +189,9 @@ def prepare(
         decoded, omitted = replace_stock_runtimes(decoded)
         diagnostics += omitted
     policy = build_policy(config)
-    decoded = qualify_service_names(decoded, policy)
+    decoded = qualify_service_names(adapt(decoded) if adapt else decoded, policy)
+    if config.replaces_runtimes:  # `run --mcp` can supply a server that only the cluster has.
+        decoded = dataclasses.replace(decoded, mcp_servers=add_stand_ins(decoded)[0].mcp_servers)
     if config.locks_only:
         decoded, missing = add_stand_ins(decoded)
         diagnostics += missing
@@ -195,7 +201,11 @@ def prepare(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
     diagnostics += [*errors, *records.errors, *pins.errors]
-    servers = {key[1:] for key in (*inventory.mcp_servers, *inventory.broken)}
+    servers = {
+        *(it.identity for it in inventory.mcp_servers.values()),
+        *(key[1:] for key in inventory.broken),
+    }
+    diagnostics += find_mistakes(inventory, config, is_preview=adapt is not None)
     diagnostics += pins.check_used(servers.union(*(it.pinned_servers for it in v0_agents)))
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
@@ -214,7 +224,15 @@ def prepare(
     outcomes: tuple[PairOutcome | V0Agent, ...] = (*pairs, *v0_agents)
     combined = deduplicate([*diagnostics, *(diagnostic for it in outcomes for diagnostic in it.diagnostics)])
     return Preparation(
-        tuple(documents), digested, policy, pairs, tuple(combined), records, agents, v0_agents=v0_agents
+        tuple(documents),
+        digested,
+        policy,
+        pairs,
+        tuple(combined),
+        records,
+        agents,
+        v0_agents=v0_agents,
+        packages=packages,
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
@@ -11,7 +12,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.providers import provider_block
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import Inventory, ManifestObject, Variant
+from kagent_render.manifests.hub import AgentTemplate, Inventory, ManifestObject, Variant
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
 
 _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
@@ -80,3 +81,14 @@ def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagno
                 )
             )
     return replace(inventory, harnesses=harnesses), warnings
+
+
+def map_templates(inventory: Inventory, change: Callable[[AgentTemplate], AgentTemplate]) -> Inventory:
+    """Return an inventory in which `change` was applied to every template, including inline ones."""
+    agents = {
+        key: agent if isinstance(agent.template, str) else replace(agent, template=change(agent.template))
+        for key, agent in inventory.agents.items()
+    }
+    return replace(
+        inventory, agents=agents, templates={key: change(it) for key, it in inventory.templates.items()}
+    )

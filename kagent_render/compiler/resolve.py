@@ -254,9 +254,9 @@ class _Resolver:
         if not is_stand_in(server.document):
             found, diagnostics = resolve_server(server, self._header)
             self.diagnostics.extend(diagnostics)
-        if found is None or (namespace, name) not in self._inventory.tool_pins:
+        if found is None or server.identity not in self._inventory.tool_pins:
             return found
-        if (pin := self._inventory.tool_pins[namespace, name]) is None:
+        if (pin := self._inventory.tool_pins[server.identity]) is None:
             self.blocked = True
             return None
         names = ("spec", "tools", index, "mcp", "tools")

@@ -64,7 +64,8 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     return replace(inventory, **tables), warnings  # type: ignore[arg-type]
 
 
-def _list_templates(inventory: Inventory) -> list[AgentTemplate]:
+def list_templates(inventory: Inventory) -> list[AgentTemplate]:
+    """Return all templates, including those that are written inside an Agent."""
     inline = (it.template for it in inventory.agents.values() if not isinstance(it.template, str))
     return [*inventory.templates.values(), *inline]
 
@@ -89,7 +90,7 @@ def _find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, Fie
                     "ModelConfig",
                     settings.model_config,
                 )
-    for template in _list_templates(inventory):
+    for template in list_templates(inventory):
         for field, kind, name in _find_template_references(template):
             yield template, field, kind, name
 
@@ -134,7 +135,7 @@ def _create(kind: str, name: str, referrer: ManifestObject, inventory: Inventory
 
 def _find_prompt_keys(inventory: Inventory) -> set[str]:
     """Return the ConfigMap keys that prompts read, directly or as in `include "source/key"`."""
-    prompts = [it.system_prompt for it in _list_templates(inventory)]
+    prompts = [it.system_prompt for it in list_templates(inventory)]
     texts = walk_strings([*prompts, *(it.data for it in inventory.config_maps.values())])
     included = (key for text in texts for key in re.findall(r'/([\w.-]+)["`]', text))
     return {*included, *(it.key for it in prompts if isinstance(it, ConfigMapKeyRef))}

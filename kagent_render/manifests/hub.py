@@ -407,7 +407,8 @@ class Tls:
 class McpServer(ManifestObject):
     """Connection settings from a RemoteMCPServer or MCPServer.
 
-    Timeouts are in seconds. `terminate_on_close` is None for SSE.
+    Timeouts are in seconds. `terminate_on_close` is None for SSE. A preview gives each kagent 0.x agent a
+    copy of its servers, and sets `copy_of` to the original's namespace and name.
     """
 
     url: str
@@ -419,6 +420,12 @@ class McpServer(ManifestObject):
     tls: Tls | None
     actor_jwt: ActorJwt | None = None
     token_passthrough: bool = False
+    copy_of: tuple[str, str] | None = None
+
+    @property
+    def identity(self) -> tuple[str, str]:
+        """The namespace and name by which users, pins and `--mcp` know the server."""
+        return self.copy_of or (self.namespace, self.name)
 
 
 @value_class

@@ -226,3 +226,13 @@ class CachedLocator:
         """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
         documents = self.file.documents
         return documents[self.number].locator.locate_literal(field) if documents else None
+
+
+DEDICATED_ANNOTATION: Final = "render.kagent.dev/dedicated"
+"""Names the sub-agents of a kagent 1.0 template that run in their own sandboxes, separated by commas."""
+
+
+def list_dedicated(document: Document) -> list[str]:
+    """Return the binding names in an object's `DEDICATED_ANNOTATION`."""
+    value = get_field(document.value, "metadata", "annotations", DEDICATED_ANNOTATION)
+    return str("" if value is None else value).replace(",", " ").split()

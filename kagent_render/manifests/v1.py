@@ -31,6 +31,7 @@ from kagent_render.manifests.base import (
     requires,
 )
 from kagent_render.manifests.harness import Runtime, Substrate, Workload
+from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
 SummaryPrompt = Annotated[
     str,
@@ -172,7 +173,9 @@ class McpTool(StrictModel):
 class SharedSubAgent(SubAgent):
     """A sub-agent that runs in its parent's runtime."""
 
-    moved_fields: ClassVar = {"isolation": "remove it; a `subAgent` always runs in its parent's runtime"}
+    moved_fields: ClassVar = {
+        "isolation": f"remove it; name a Dedicated agent in the annotation `{DEDICATED_ANNOTATION}`"
+    }
 
 
 class ToolBinding(StrictModel):
@@ -309,7 +312,7 @@ def convert_template(
         model_config=model.model_ref.name if model.model_ref else None,
         system_prompt=convert_prompt(model.system_prompt, model.system_prompt_from),
         prompt_sources=convert_prompt_sources(model.prompt_template),
-        tools=tuple(_convert_tool(tool) for tool in model.tools or ()),
+        tools=tuple(_convert_tool(tool, list_dedicated(document)) for tool in model.tools or ()),
         skills=tuple(hub.Skill(skill.name, convert_source(skill.source)) for skill in model.skills or ()),
         plugins=tuple(
             hub.PluginBundle(convert_source(plugin.source), tuple(plugin.skills or ()))
@@ -323,9 +326,10 @@ def convert_template(
     )
 
 
-def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
+def _convert_tool(tool: ToolBinding, dedicated: list[str]) -> hub.ToolBinding:
     if child := tool.sub_agent:
-        return hub.AgentBinding(child.name, child.description, child.template_ref.name, hub.Isolation.SHARED)
+        isolation = hub.Isolation.DEDICATED if child.name in dedicated else hub.Isolation.SHARED
+        return hub.AgentBinding(child.name, child.description, child.template_ref.name, isolation)
     mcp = tool.mcp
     assert mcp is not None  # guaranteed by ToolBinding.rules
     return hub.McpBinding(mcp.server.kind, mcp.server.name, tuple(mcp.tools or ()), mcp.require_approval)

@@ -24,6 +24,7 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
 from kagent_render.manifests.credentials import check_credential_literals, contains_credential
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 
 SPEC: Final = ("spec",)
@@ -127,8 +128,21 @@ def _to_diagnostic(
     )
     if problem.reason is Reason.UNKNOWN_FIELD:
         sensitive = sensitive or contains_credential(str(relative[-1]), _value_at(spec, relative))
-    return document.diagnostic(
-        problem.reason, problem.field, problem.message, hint=problem.hint, sensitive=sensitive
+    hint = _suggest_remote_server(document, problem.field) or problem.hint
+    return document.diagnostic(problem.reason, problem.field, problem.message, hint=hint, sensitive=sensitive)
+
+
+def _suggest_remote_server(document: Document, field: FieldPath) -> str | None:
+    """Return the object to write if the invalid `field` binds a kmcp MCPServer, which kagent 1.0 cannot."""
+    reference = get_field(document.value, *field[:-1]) if field[-2:] == ("server", "kind") else None
+    if get_field(reference, "kind") != "MCPServer":
+        return None
+    name, namespace = get_field(reference, "name"), document.ref.namespace
+    return (
+        "bind this RemoteMCPServer instead, with the MCPServer's port:"
+        f" {{apiVersion: {document.ref.api_version},"
+        f" kind: RemoteMCPServer, metadata: {{name: {name}, namespace: {namespace}}},"
+        f" spec: {{description: {name}, url: 'http://{name}.{namespace}.svc.cluster.local:3000/mcp'}}}}"
     )
 
 
@@ -432,7 +446,12 @@ def _describe_unknown_field(
     block = parent.model if parent is not None else None
     if key == "namespace" and block is not None and issubclass(block, Reference):
         return _describe_cross_namespace(field)
-    return FieldProblem(field, Reason.UNKNOWN_FIELD, f"unknown field `{key}`", unknown_field_hint(key, known))
+    hint = unknown_field_hint(key, known)
+    if is_key := key.lower() in ("apikey", "token") and "apiKeySecret" in known:
+        hint = "keys belong in a Secret; name it in `apiKeySecret`, and its key in `apiKeySecretKey`"
+    elif (renamed := key.replace("systemMessage", "systemPrompt")) in known:
+        hint = f"rename it to `{renamed}`"
+    return FieldProblem(field, Reason.UNKNOWN_FIELD, f"unknown field `{key}`", hint, is_key)
 
 
 def _describe_cross_namespace(field: FieldPath) -> FieldProblem:

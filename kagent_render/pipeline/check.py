@@ -108,14 +108,19 @@ def compile_root(
 def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> Preparation:
     """Read the manifests of a root, fetch their artifacts and compile them."""
     progress("Reading manifests")
+    local = None
+    if options.local_skills is not None:
+        from kagent_render.pipeline.working_copy import LocalSkills
+
+        local = LocalSkills(root, options.local_skills)
 
     # The two imports are deferred so that roots without artifacts or plugins start faster.
     def fetch(artifacts: Sequence[ArtifactSource]) -> Packages:
-        packages: Packages = {}
-        if artifacts:
+        packages: Packages = local.packages if local else {}
+        if missing := [source for source in artifacts if source not in packages]:
             from kagent_render.pipeline.fetch import fetch_packages
 
-            packages = fetch_packages(root, config, options, artifacts, progress)
+            packages = {**packages, **fetch_packages(root, config, options, missing, progress)}
         progress("Preparing agents")
         return packages
 
@@ -136,6 +141,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             fetch,
             resolve,
             pins=read_pins(root.reader),
+            adapt=local.apply if local else None,
             strict=options.strict,
             incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,
@@ -149,6 +155,10 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
     unread = escalate_unread_sources(
         root, config, dataclasses.replace(sources, diagnostics=tuple(unread)), declared
     )
+    if preparation.packages and root.repository and not local:
+        from kagent_render.pipeline.working_copy import check_working_copies
+
+        unread = [*unread, *check_working_copies(root, preparation)]
     diagnostics = deduplicate(
         [
             *escalate_warnings(unread, strict=options.strict),

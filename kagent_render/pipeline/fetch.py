@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from kagent_render.artifacts.cache import DiskCache, NoCache
 from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
+from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
@@ -86,7 +87,13 @@ def fetch_artifacts(
         store = dataclasses.replace(store, modes_lost=options.ignore_file_modes)
     except ArtifactError as failure:
         return dict.fromkeys(sources, failure)
-    outcomes = resolve_sources(sources, build_fetch_context(root, config, options, store, progress))
+    context = build_fetch_context(root, config, options, store, progress)
+    if skip_vendored:  # A local commit does not show that some other server has it.
+        own, read = OwnRepository(root.repository), context.read_local
+        context = dataclasses.replace(
+            context, read_local=lambda it: read(it) if own.has_remote(it.origin) else None
+        )
+    outcomes = resolve_sources(sources, context)
     return verify_against_store(store, outcomes) if options.downloads_everything else outcomes
 
 
@@ -105,6 +112,7 @@ def build_fetch_context(
         online=not options.offline,
         jobs=options.jobs,
         on_progress=progress,
+        read_local=OwnRepository(None if options.downloads_everything else root.repository).read,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -42,6 +43,7 @@ class RunOptions(Options):
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         namespace: Overrides `spec.namespace`, the namespace for objects that have none.
         top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
+        local_skills: Set only for a preview: the directories that replace skills, by skill name.
     """
 
     path: Path
@@ -51,6 +53,7 @@ class RunOptions(Options):
     unlocked_images: frozenset[str] = frozenset()
     namespace: str | None = None
     top: Path | None = None
+    local_skills: Mapping[str, Path] | None = None
 
     @property
     def uses_render_cache(self) -> bool:

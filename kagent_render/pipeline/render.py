@@ -43,7 +43,7 @@ def plan_root(
 
     report, runs = plan_write(agents, compare, keep_going=keep_going, strict=options.strict)
     run = runs[-1]
-    if report.aborted:
+    if report.aborted or options.local_skills is not None:  # A preview is never written.
         return report
     if not allow_empty and removes_everything(run.plan, run.drift.comparison):
         if run.failed:  # The errors probably explain why no agent is left.

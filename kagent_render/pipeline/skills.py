@@ -6,22 +6,25 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import MemoryFiles, Reader, ReadError
+from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.skills import Packages
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
-from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.manifests.toolpins import pack_definitions
 from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.sources.readers import WorkTree
 
 
-def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]:
+def load_skills(
+    lock: Lock, project: Path | Reader, *, repository: Path | None = None, fetched: Packages | None = None
+) -> Mapping[str, MemoryFiles]:
     """Return the verified files of each skill in a lock, and of each selection of pinned tools, by digest.
 
     Skills are read from the vendored store, the cache or their source, with the same credentials as `render`.
@@ -29,6 +32,8 @@ def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]
     Args:
         lock: The lock of a revision from `load_revision`.
         project: The directory that contains `kagent-render.yaml`, or a reader for it.
+        repository: A local Git repository from which the commits that it has are read.
+        fetched: Artifacts that need not be read again.
 
     Raises:
         RenderError: A skill is unavailable or does not match the lock.
@@ -44,8 +49,10 @@ def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]
     if len(sources) != len(lock.artifacts):
         raise RenderError("the lock contains an invalid artifact source", "render the agent again")
     directory = project if isinstance(project, Path) else Path()
-    root = Root(directory, "", files, files, files, files, None, "", config, ())
-    packages = fetch_artifacts(root, config, RunOptions(directory), sources, no_progress)
+    root = Root(directory, "", files, files, files, files, repository, "", config, ())
+    known = {source: it for source, it in (fetched or {}).items() if isinstance(it, Package)}
+    missing = [source for source in sources if source not in known]
+    packages = {**known, **fetch_artifacts(root, config, RunOptions(directory), missing, no_progress)}
 
     for artifact, source in zip(lock.artifacts, sources, strict=True):
         package = packages[source]
@@ -65,19 +72,7 @@ def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:
     Raises:
         RenderError: The directory is unreadable or does not contain a valid skill called `name`.
     """
-    reader = WorkTree(directory)
-    try:
-        reader.read(SKILL_FILE)
-        listing = reader.files()
-        if listing.unreadable:
-            raise listing.unreadable[0]
-        paths = [path for path in listing.paths if "/." not in f"/{path}"]
-        package = Package({it: PackageFile(reader.read(it), reader.mode(it) == 0o755) for it in paths})
-    except ReadError as error:
-        hint = f"pass the path of the directory that contains `{SKILL_FILE}`"
-        raise RenderError(f"cannot read the skill in `{directory}`: {error}", hint) from None
-    for problem, advice in validate_skill(package, name):
-        raise RenderError(f"the skill in `{directory}` is invalid: {problem}", advice)
+    package = read_skill_directory(name, directory)
     return tree_digest(package), _to_files(package)
 
 

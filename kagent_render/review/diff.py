@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from kagent_render.common.diagnostics.model import AgentNames, PairRef
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import Reader, Subdirectory
@@ -229,8 +230,9 @@ class _ReviewBuilder:
         for side, snapshot in ((self.base, before), (self.head, after)):
             if snapshot and (errors := [it for it in snapshot.diagnostics if it.is_error]):
                 self.errors.append(SideErrors(side.ref, snapshot.root, errors))
-        if after and after.tolerated:
-            self.errors.append(SideErrors(self.head.ref, after.root, after.tolerated))
+        outdated = (it for it in after.diagnostics if it.reason is Reason.SKILL_PIN_OUTDATED) if after else ()
+        if after and (warnings := [*after.tolerated, *(it for it in outdated if not it.is_error)]):
+            self.errors.append(SideErrors(self.head.ref, after.root, warnings))
         snapshots = [snapshot for snapshot in (before, after) if snapshot is not None]
         path = snapshots[0].root.assumed or snapshots[0].root.repo_path
         # If a side's configuration is invalid, its agents and output are unknown. That counts as widening.

@@ -369,7 +369,7 @@ class SideRef:
 
 @dataclass(frozen=True, slots=True)
 class SideErrors:
-    """The errors found while compiling one project in either the base or the head."""
+    """The errors from compiling one project in the base or the head, and the head's outdated skill pins."""
 
     side: SideRef
     root: Root

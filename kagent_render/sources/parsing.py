@@ -180,7 +180,7 @@ def describe_unreadable(
 def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
     """Report invalid YAML: an error if it has a kagent or kube-agents API version, else a warning."""
     position = SourcePosition(path, error.line, error.column)
-    sensitive = b"Secret" in data
+    sensitive = re.search(rb"(?m)^(?! *#).*(?<!apiKey)Secret|kind: *Secret|stringData", data) is not None
     if b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from kagent_render.artifacts.fetch import run_parallel
+from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.artifacts.store import INDEX_PATH
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
@@ -21,9 +22,13 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import GitSource, OciSource, Origin
+from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.packages.plugin import select_plugin_files
 from kagent_render.manifests.renderconfig import read_config
+from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_root, write_root
@@ -194,6 +199,11 @@ class _UpdateFinder:
     def _compare(
         self, root: Root, config: RenderConfig, pins: Sequence[Pin]
     ) -> Iterator[Update | Diagnostic]:
+        own = OwnRepository(root.repository)
+        for pin in pins:
+            if isinstance(ref := pin.tracks, GitSource) and own.is_source_of(GitSource(ref.url, pin.version)):
+                tip = own.unpushed_tip(ref.commit)
+                self._latest |= {(root.directory, ref): tip} if tip else {}
         self._look_up(root, config, {pin.tracks for pin in pins if pin.tracks})
         locked = read_locked_digests(root, config)
         for pin in pins:
@@ -203,13 +213,36 @@ class _UpdateFinder:
                 yield _report_untracked(pin)
             elif isinstance(latest := self._latest[root.directory, pin.tracks], ArtifactError):
                 yield report(latest.reason, message=latest.message, hint=latest.hint)
-            elif latest != current and (pin.occurrences or pin.is_in_lock):
+            elif latest == current or self._has_same_content(root, config, pin, latest):
+                continue
+            elif pin.occurrences or pin.is_in_lock:
                 yield Update(root, pin, current, latest)
-            elif latest != current:
+            else:
                 message = "cannot find where this value is written; it may be assembled from variables"
                 yield report(
                     Reason.PIN_NOT_UPGRADABLE, message=message, hint=f"set the pin to `{latest}` by hand"
                 )
+
+    def _has_same_content(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
+        """Return whether the skills of a Git pin are the same in another commit.
+
+        A skill in the project's own repository would otherwise never settle, as each upgrade is a commit.
+        """
+        if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
+            return False
+        entry = get_field(pin.document.value, *pin.field[:-3])
+        path, names = str(get_field(entry, "source", "path") or ""), get_field(entry, "skills")
+        sources = [
+            ArtifactSource(GitSource(pin.tracks.url, it.lower()), path.strip("/"))
+            for it in (pin.version, commit)
+        ]
+        old, new = (
+            select_plugin_files(it, list(map(str, names)))
+            if isinstance(it, Package) and isinstance(names, list)
+            else it
+            for it in fetch_artifacts(root, config, self._options, sources, self._progress).values()
+        )
+        return isinstance(old, Package) and isinstance(new, Package) and old.files == new.files
 
     def _look_up(self, root: Root, config: RenderConfig, origins: Iterable[Origin]) -> None:
         missing = [origin for origin in origins if (root.directory, origin) not in self._latest]

@@ -144,3 +144,64 @@ def test_warns_if_committed_secret_lacks_plugin_key(tmp_path: Path, reference: s
     assert [item["field"] for item in warnings] == ["spec.env[0].valueFrom.secretKeyRef.key"] * warns
     assert [item["source"]["line"] for item in warnings] == [20] * warns
     assert "never-shown" not in result.out + result.err
+
+
+_PROMPT = "  systemPrompt: |"
+_SERVER = "---\napiVersion: api.kagent.dev/v1alpha3\nkind: RemoteMCPServer\n"
+_SERVER += "metadata: {namespace: agent-team, name: s}"
+_TEMPLATE = "kind: AgentTemplate\nmetadata:\n"
+_DEDICATED = _TEMPLATE + "  annotations: {render.kagent.dev/dedicated: writer}\n"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason", "shown"),
+    [
+        ("systemPrompt:", "systemMessage:", "UnknownField", "`systemPrompt`"),
+        ("  provider:", "  apiKey: hunter2\n  provider:", "UnknownField", "in a Secret"),
+        ("---\n# An AgentTemplate", "# An AgentTemplate", "YAMLInvalid", "`---`"),
+        ("  provider:", "\tprovider:", "YAMLInvalid", "indent with spaces"),
+        ("  provider: OpenAI", "  provider: Open: AI", "YAMLInvalid", "provider: Open: AI"),
+        (
+            _PROMPT,
+            f"  tools: [{{mcp: {{server: {{kind: MCPServer, name: s}}}}}}]\n{_PROMPT}",
+            "InvalidSpec",
+            "s.agent-team",
+        ),
+        ("Say so", "{{ .AgentTemplateName }}", "FieldIgnored", "promptTemplate"),
+        (
+            "---\n# Create",
+            f"{_SERVER}\nspec: {{description: d, url: 'http://localhost/mcp'}}\n---\n#",
+            "EgressUnsupported",
+            "--mcp s=",
+        ),
+        (
+            _PROMPT,
+            f"  skills: [{{name: s, source: {{git: {{url: 'git@h:p', commit: {'a' * 40}}}}}}}]\n{_PROMPT}",
+            "InvalidSpec",
+            "SSH",
+        ),
+        (_TEMPLATE, _DEDICATED, "InvalidSpec", "no `subAgent` named `writer`"),
+    ],
+)
+def test_beginner_mistake_gets_a_useful_message(
+    tmp_path: Path, old: str, new: str, reason: str, shown: str
+) -> None:
+    run("init", cwd=tmp_path)
+    edit(tmp_path / "agents/assistant.yaml", old, new)
+    output = run("render", cwd=tmp_path).err
+    assert (f"[{reason}]" in output, shown in output, "hunter2" in output) == (True, True, False), output
+
+
+def test_dedicated_annotation_is_an_error_under_kagents_controller(tmp_path: Path) -> None:
+    run("init", "--target", "kagent/v1", cwd=tmp_path)
+    edit(tmp_path / "agents/assistant.yaml", _TEMPLATE, _DEDICATED)
+    assert [it["reason"] for it in run("render", "-o", "json", cwd=tmp_path).errors] == [
+        "CapabilityUnsupported"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"), [("apply", "render"), ("validate", "check"), ("plan", "diff"), ("rendr", "render")]
+)
+def test_suggests_a_command(tmp_path: Path, typed: str, meant: str) -> None:
+    assert f"Did you mean '{meant}'?" in run(typed, cwd=tmp_path).err

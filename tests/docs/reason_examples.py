@@ -29,6 +29,7 @@ from tests.artifacts.oci.documents import Json, Library
 from tests.docs.markdown import Block, code_blocks, read_page, sections
 from tests.running import Run, run
 from tests.servers import Request, ScriptedServer, serving
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 from tests.vendored import vendor_package
 
@@ -83,7 +84,7 @@ def _write_example(example: list[Block], root: Path) -> None:
         if block.path and not block.path.startswith((_PLUGIN, IMAGE)):
             path = root / block.path
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(_apply_diff(path, block.text) if block.language == "diff" else block.text)
+            path.write_text(apply_diff(path, block.text) if block.language == "diff" else block.text)
 
 
 def _check_offline(root: Path) -> Run:
@@ -94,7 +95,7 @@ def _check_vendored(root: Path) -> Run:
     return run("vendor", "--check", "--output", "json", cwd=root)
 
 
-def _apply_diff(path: Path, diff: str) -> str:
+def apply_diff(path: Path, diff: str) -> str:
     text = path.read_text()
     lines = diff.splitlines(keepends=True)
     old = "".join(line[1:] for line in lines if line[0] in " -")
@@ -141,8 +142,17 @@ def _write_long_prompt(root: Path) -> None:
     (root / "agents" / "long.yaml").write_text(_agent("long", prompt="Help. " * 23_334))
 
 
+def _commit_and_edit_skill(root: Path) -> None:
+    for arguments in (("init", "-q"), ("add", "-A"), ("commit", "-qm", "Add a skill")):
+        git(root, *arguments)
+    agent, skill = root / "agents/assistant.yaml", root / "skills/triage/SKILL.md"
+    agent.write_text(agent.read_text().replace("HEAD", repr(git(root, "rev-parse", "HEAD").strip())))
+    skill.write_text(skill.read_text() + "Edited.\n")
+
+
 _EXTRA_SETUP: Mapping[Reason, Callable[[Path], None]] = {
     Reason.SOURCE_UNREADABLE: _write_large_file,
+    Reason.SKILL_PIN_OUTDATED: _commit_and_edit_skill,
     Reason.TREE_TOO_LARGE: _write_large_tree,
     Reason.ARTIFACT_DIGEST_MISMATCH: _edit_vendored_content,
     Reason.ARTIFACT_NOT_READ: _render_and_remove_vendored,

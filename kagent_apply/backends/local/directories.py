@@ -96,6 +96,13 @@ class Directories:
             _write_record(draft / "actor.json", uid=uid, atespace=name.atespace, template=template)
         return Actor(name, uid, name.atespace, template, ActorState.SUSPENDED)
 
+    def set_template(self, actor: Actor, template: str) -> None:
+        """Replace the name of an actor's ActorTemplate."""
+        draft = self.root / "tmp" / uuid.uuid4().hex
+        _write_record(draft, uid=actor.uid, atespace=actor.template_namespace, template=template)
+        draft.replace(self._actor(actor.name) / "actor.json")
+        _flush(self._actor(actor.name))
+
     def delete_actor(self, name: ActorName) -> None:
         """Delete an actor's files and logs."""
         log = self.log(name)

@@ -194,6 +194,13 @@ class LocalDriver:
             self._runner.stop(actor.name, deadline)
         return replace(actor, state=ActorState.SUSPENDED)
 
+    def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Record that a suspended actor belongs to another ActorTemplate. Its data is kept."""
+        with self._lock(actor.name, timeout):
+            self._require(actor)
+            self._directories.set_template(actor, member.actor_template)
+        return replace(actor, actor_template=member.actor_template)
+
     def delete(self, actor: Actor, timeout: float) -> None:
         """Stop an actor's process and delete its files."""
         with self._lock(actor.name, timeout) as deadline:
@@ -274,7 +281,7 @@ class LocalDriver:
             variables.pop(credential.env, None)
             if (value := options.secrets.get(namespace, credential)) is not None:
                 variables[credential.env] = value
-        if options.overrides is not None:
+        if options.overrides is not None and self._runner.uses_runtime(container):
             variables |= options.overrides(member, variables)
         if options.tools_url:
             variables[_TOOLS_URL] = options.tools_url
@@ -344,9 +351,9 @@ class LocalRevisions:
         return self.revisions.problem()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Preview:
-    """Supplies `kagent-apply run` with a single revision that need not be committed to Git."""
+    """Supplies `kagent-apply run` with a single revision that need not be committed, and may change."""
 
     revision: PreparedRevision
     overrides: Overrides

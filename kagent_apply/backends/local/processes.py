@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 import uuid
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
@@ -71,6 +71,50 @@ class _Process:
         _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
+def _launch_supervisor(
+    inherited: Mapping[str, str], *files: int
+) -> tuple[socket.socket, subprocess.Popen[bytes]]:
+    """Start a supervisor that inherits the descriptors `files`. Return its socket and process."""
+    link, child_end = socket.socketpair()
+    with child_end:
+        return link, subprocess.Popen(  # noqa: S603 - fixed command line
+            [sys.executable, "-P", "-m", "kagent_apply.backends.local.supervisor", str(child_end.fileno())],
+            pass_fds=(child_end.fileno(), *files),
+            env=inherit_variables(inherited),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+
+
+class StdioProcess:
+    """A command whose stdin and stdout are the socket `stream`, and whose stderr is appended to `log`.
+
+    It has its own supervisor, which stops it and its descendants even if this process is killed.
+    """
+
+    def __init__(self, command: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
+        self._link, self._supervisor = _launch_supervisor(environment)
+        self.stream, child_end = socket.socketpair()
+        request = {"start": str(uuid.uuid4()), "log": str(log), "preload": ""}
+        launch = {"command": command, "environment": environment, "data": ".", "stdio": True}
+        with child_end:
+            socket.send_fds(self._link, [json.dumps(request).encode() + b"\n"], [child_end.fileno()])
+        self.stream.sendall(json.dumps(launch).encode() + b"\n")
+
+    def wait(self) -> str:
+        """Return why the process ended. Call this once it has closed `stream`."""
+        self._link.settimeout(GRACE_SECONDS)
+        with contextlib.suppress(OSError, ValueError), self._link.makefile("rb") as lines:
+            return str(json.loads(lines.readline())["how"])
+        return "the process closed its output"
+
+    def close(self) -> None:
+        """Stop the process and wait for that."""
+        self._link.close()
+        self._supervisor.wait()
+
+
 class _Supervisor:
     """Starts the supervisor, sends it requests, and sets `ended` on each process that exits.
 
@@ -78,22 +122,7 @@ class _Supervisor:
     """
 
     def __init__(self, lock: int, inherited: Mapping[str, str]) -> None:
-        self._link, child_end = socket.socketpair()
-        with child_end:
-            self._process = subprocess.Popen(  # noqa: S603 - fixed command line
-                [
-                    sys.executable,
-                    "-P",
-                    "-m",
-                    "kagent_apply.backends.local.supervisor",
-                    str(child_end.fileno()),
-                ],
-                pass_fds=(child_end.fileno(), lock),
-                env=inherit_variables(inherited),
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                start_new_session=True,
-            )
+        self._link, self._process = _launch_supervisor(inherited, lock)
         self.is_alive = True
         self._is_closing = False
         self._sending = threading.Lock()

@@ -166,5 +166,14 @@ class SnapshotDriver(Protocol):
         ...
 
 
+@runtime_checkable
+class ActorUpdater(Protocol):
+    """A driver that can move an actor to another ActorTemplate. Updating an instance needs this."""
+
+    def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Make a suspended actor use the member's ActorTemplate, and keep its durable data. Idempotent."""
+        ...
+
+
 DriverLookup = Callable[[str], ActorDriver]
 """Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""

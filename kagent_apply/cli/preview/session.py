@@ -13,7 +13,7 @@ import os
 import secrets
 import shutil
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,11 +23,11 @@ from pydantic import BaseModel, ValidationError
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.backends.local.driver import Preview
-from kagent_apply.cli.preview.agent import RunOverrides
+from kagent_apply.backends.local.overrides import Endpoint, RunOverrides
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
-from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.server.app import serve
+from kagent_apply.model.instance import InstanceName, PreparedRevision
+from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.server.telemetry.logs import LogFormat, logging_to
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_runtime.protocol import TERMINAL_STATES, WAITING_STATES
@@ -82,15 +82,25 @@ class Session:
 
     client: Client
     instance: AgentInstance
+    _server: RunningServer
+    _preview: Preview
+
+    def update(self, instance_id: str, revision: PreparedRevision) -> None:
+        """Move an instance to a revision of its agent. Raise OperationError if that is refused."""
+        self._preview.revision = revision
+        self._server.update(self.instance.creator, InstanceName(self.instance.namespace, instance_id))
 
 
 @contextmanager
 def open_session(
-    conversation: Conversation, revision: PreparedRevision, secrets_file: Path | None
+    conversation: Conversation,
+    revision: PreparedRevision,
+    secrets_file: Path | None,
+    servers: Mapping[str, Endpoint | None],
 ) -> Iterator[Session]:
-    """Serve a conversation. An existing one keeps the revision that it started with."""
+    """Serve a conversation. An existing one keeps its revision. `servers` replaces MCP servers, by name."""
     directory, agent = conversation.directory, revision.agent
-    preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ))
+    preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ, servers))
     with ExitStack() as stack:
         try:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -125,7 +135,7 @@ def open_session(
             if task.status.state not in TERMINAL_STATES | WAITING_STATES:
                 with suppress(RequestError):  # The server may have ended it first.
                     client.cancel_task(agent.namespace, instance.id, task.id)
-        yield Session(client, instance)
+        yield Session(client, instance, server, preview)
 
 
 def _write_error(directory: Path, error: OSError) -> ConfigError:

@@ -15,7 +15,7 @@ from kagent_apply.model.instance import AgentName, Instance
 from kagent_apply.revisions import status as revisions
 from kagent_apply.server.telemetry.logs import Deduplicator
 from kagent_apply.server.telemetry.metrics import Metrics
-from kagent_runtime.protocol import NOTICES_KEY, read_failure
+from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure
 from kagent_runtime.usage import read_usage
 
 CONTROLLER_MESSAGES: Final = {
@@ -77,6 +77,11 @@ class EventReporter:
         fields = _pair_fields(instance.agent) | {"instance": instance.id, "member": path, "task": task.id}
         for notice in task.metadata.fields.get(NOTICES_KEY, Value()).list_value.values:
             _TASK_LOG.info("task notice", extra=fields | {"notice": notice.string_value})
+        for server in task.metadata.fields.get(DRIFT_KEY, Value()).list_value.values:
+            self._metrics.record_drift(instance.agent, server.string_value)
+            _TASK_LOG.warning(
+                "MCP server differs from its pin", extra=fields | {"server": server.string_value}
+            )
         if task.status.state in (TASK_STATE_FAILED, TASK_STATE_REJECTED):
             cause = {"reason": failure.reason, "problem": failure.message} if failure else {}
             _TASK_LOG.warning("task failed", extra=fields | cause)

@@ -81,6 +81,10 @@ class Metrics:
         self._tasks = self._counter("tasks", "Tasks that have ended.", "state", "reason")
         labels = "namespace", "agent_template", "model", "type"
         self._tokens = self._counter("tokens", "Model tokens of the tasks that have ended.", *labels)
+        labels_of_drift = "namespace", "agent_template", "server"
+        self._drift = self._counter(
+            "tool_drift", "Tasks whose MCP server differed from its pin.", *labels_of_drift
+        )
         self._reported: set[str] = set()
 
     def _declare_calls(self) -> None:
@@ -160,6 +164,10 @@ class Metrics:
         labels = agent.namespace, agent.agent_template, self._limit_label(model)
         for kind, key in _TOKEN_TYPES.items():
             self._get_series(self._tokens, *labels, kind).inc(counts[key])
+
+    def record_drift(self, agent: AgentName, server: str) -> None:
+        """Count a task during which an MCP server's tools differed from their pin."""
+        self._get_series(self._drift, agent.namespace, agent.agent_template, self._limit_label(server)).inc()
 
     def _limit_label(self, value: str) -> str:
         """Return a label value that an actor reported, or `other` if there have been too many."""

@@ -53,6 +53,7 @@ class Reason(StrEnum):
     OVERLAY_UNSUPPORTED = "OverlayUnsupported"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
+    SKILL_PIN_OUTDATED = "SkillPinOutdated"
     TOOL_PIN_INVALID = "ToolPinInvalid"
     TOOL_PIN_UNUSED = "ToolPinUnused"
     MIGRATION_LOSSY = "MigrationLossy"

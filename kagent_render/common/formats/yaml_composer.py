@@ -264,7 +264,8 @@ class Composer:
         if is_merge_key(event):
             return _MERGE
         if self._strict and value in container and not self._inherited.pop((id(container), value), None):
-            raise CompositionError(f"duplicate key `{value[:80]}`", event_offset(event), _DUPLICATE_HINT)
+            hint = "separate objects with a line `---`" if value == "apiVersion" else _DUPLICATE_HINT
+            raise CompositionError(f"duplicate key `{value[:80]}`", event_offset(event), hint)
         return value
 
     def _merge(self, event: Any, value: Any, container: dict[str, Any]) -> None:

@@ -176,7 +176,10 @@ def _compose(data: bytes, source: SourceText, *, strict: bool) -> Iterator[Compo
         raise YAMLInvalidError(str(error), *source.lines.position(error.index), error.hint) from None
     except YAMLError as error:
         message, hint = _translate_problem(getattr(error, "problem", None) or getattr(error, "reason", None))
-        raise YAMLInvalidError(message, *source.lines.position(_error_offset(error, data)), hint) from None
+        offset = _error_offset(error, data)
+        if _decode(data)[offset : offset + 1] == "\t":
+            message, hint = _translate_problem("tab character")
+        raise YAMLInvalidError(message, *source.lines.position(offset), hint) from None
 
 
 def _decode(data: bytes) -> str:

@@ -204,9 +204,9 @@ def _tool_entry(tool: McpTool | DedicatedTool, bundle: Bundle) -> dict[str, Any]
     if names := tool.tools or (pin and sorted(pin.tools)):
         entry["tools"] = list(names)
     if pin and bundle.on_kagent_runtime:
-        entry["pin"] = digest_definitions(pin.lines)
+        entry |= {"pin": digest_definitions(pin.lines), "pin_is_complete": not tool.tools}
     if bundle.on_kagent_runtime:
-        entry["name"] = tool.server.server.name
+        entry["name"] = tool.server.server.identity[1]
     if tool.require_approval:
         entry["require_approval"] = True
     return entry

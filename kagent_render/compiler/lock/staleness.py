@@ -71,6 +71,10 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
     yield from _pin_causes(old, new)
+    isolations = {binding.path: binding.isolation for binding in old.bindings}
+    for binding in new.bindings if new.agent else ():  # An annotation sets this, so no digest covers it.
+        if isolations.get(binding.path, binding.isolation) != binding.isolation:
+            yield StaleCause(f"the sub-agent `{binding.path}` is now {binding.isolation}")
     before = external_flags(old)
     for (kind, name), external in external_flags(new).items():
         if before.get((kind, name), external) != external:

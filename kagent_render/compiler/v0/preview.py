@@ -114,7 +114,9 @@ class _Builder:
         if not isinstance(server, McpServer):
             self.warn(use.referrer, use.field, f"the tools of {use.kind} `{use.name}`, whose URL is unknown")
             return
-        self.mcp_servers["RemoteMCPServer", server.namespace, name] = server
+        self.mcp_servers["RemoteMCPServer", server.namespace, name] = replace(
+            server, copy_of=(use.name.rpartition("/")[0] or server.namespace, use.name.rpartition("/")[2])
+        )
         selected, guarded = (get_list(use.tool, "mcpServer", it) for it in ("toolNames", "requireApproval"))
         if (free := tuple(it for it in selected if it not in guarded)) or not selected:
             yield McpBinding("RemoteMCPServer", name, free)

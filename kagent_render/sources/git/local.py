@@ -80,17 +80,17 @@ class LocalRepository:
 
     def __init__(self, path: Path, ref: str) -> None:
         self.description = f"`{ref}` of `{path}`"
-        self._path = path
+        self.path = path
         self._names = expand_ref(ref)
         self._opened: Objects | None = None
 
     def tip(self) -> Commit:
         """Reopen the repository and return the commit that the ref points to."""
         self.close()
-        if not self._path.is_dir():  # otherwise a repository in a parent directory could be opened
-            raise RefError(f"the directory `{self._path}` does not exist")
+        if not self.path.is_dir():  # otherwise a repository in a parent directory could be opened
+            raise RefError(f"the directory `{self.path}` does not exist")
         try:
-            self._opened = Objects(self._path)
+            self._opened = Objects(self.path)
         except RepositoryError as error:
             raise RefError(str(error)) from None
         object_id = next(filter(None, map(self._opened.resolve, self._names)), None)

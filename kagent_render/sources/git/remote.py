@@ -85,9 +85,9 @@ class RemoteRepository(LocalRepository):
         is_due = self._updates % _MAX_UPDATES == 0
         if self._clone is None or is_due or self._clone.size > self._context.limits.archive // 2:
             self._clone = None
-            shutil.rmtree(self._path, ignore_errors=True)
+            shutil.rmtree(self.path, ignore_errors=True)
             with _reading(self.description):
-                self._clone = Clone(self._path, target, access, self._context)
+                self._clone = Clone(self.path, target, access, self._context)
         with self._using_clone() as clone:
             clone.target, clone.access = target, access
             clone.fetch(blobs=False)

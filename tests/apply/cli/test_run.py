@@ -17,15 +17,17 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
+from kagent_apply.backends.local.overrides import RunOverrides
 from kagent_apply.backends.substrate.templates import template_variables
 from kagent_apply.cli.conformance.mcp_server import serving_mcp
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
-from kagent_apply.cli.preview.agent import RunOverrides, build_revision
 from kagent_apply.cli.preview.session import KEPT_CONVERSATIONS, Conversation
+from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential, PreparedMember
 from kagent_render import Project
 from tests.apply.cli.calling import call
+from tests.apply.cli.stdio_server import COMMAND as STDIO_SERVER
 from tests.docs.terminal import run_in_terminal
 from tests.running import run
 from tests.runtimes.python_manifests import agent, manifest, template
@@ -78,6 +80,7 @@ def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest
     assert (second.returncode, second.stdout) == (1, "Re: two\n"), second.stderr
     assert "MODEL_AUTHENTICATION_FAILED" in second.stderr
     assert "original revision" in second.stderr
+    assert "no API key was sent" in second.stderr
     assert "/switch ID" in second.stderr
     last = model.requests[-1]
     assert (last.body["model"], last.texts("user")[0]) == ("tiny", "one")
@@ -97,7 +100,9 @@ def _use_engine(project: Path, engine: str) -> None:
     model = manifest(
         "ModelConfig", "gpt-lead", f"{{model: m, apiKeySecret: llm, apiKeySecretKey: k, {provider}}}"
     )
-    agents = template("lead", agent("judge", "judge", "Dedicated")) + template("judge")
+    files = "{mcp: {server: {kind: RemoteMCPServer, name: files}, tools: [variables]}}"
+    agents = template("lead", agent("judge", "judge", "Dedicated"), files) + template("judge")
+    agents += manifest("RemoteMCPServer", "files", "{description: Files, url: 'http://files.tools:80/mcp'}")
     (project / "agents.yaml").write_text(harness(engine) + model + agents)
 
 
@@ -107,12 +112,14 @@ def test_claude_and_codex_agents(project: Path, engine: str) -> None:
     def script(request: ModelRequest) -> Reply:
         if "I am judge" in request.system:
             return "Guilty"
-        return request.results or Call("judge", {"task": "Decide"})
+        return request.results or [Call("judge", {"task": "Decide"}), Call("variables")]
 
     _use_engine(project, engine)
     with scripted_model(script) as model:
-        result = _run("--base-url", model.url, "-m", "Hello")
-    assert (result.returncode, result.stdout) == (0, "Guilty\n"), result.stderr
+        result = _run("--base-url", model.url, "--mcp", f"files={STDIO_SERVER}", "-m", "Hello")
+    assert (result.returncode, "Guilty" in result.stdout, "PATH" in result.stdout) == (0, True, True), (
+        result.stderr
+    )
     assert model.requests[0].path.startswith("/v1/messages" if engine == "claude" else "/v1/responses")
 
 
@@ -186,6 +193,9 @@ def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> No
     [
         (["nobody"], "agent-team/assistant"),
         (["--continue"], "no conversation"),
+        (["Who is on call?"], "-m MESSAGE"),
+        (["--mcp", "files=none"], "no MCP server named `files`"),
+        (["--mcp", "files=https://user:hunter2@example.com"], "without credentials"),
         (["--skill", "oncall"], "NAME=DIR"),
         (["--skill", "oncall=agents"], "SKILL.md"),
         (["--base-url", "https://user:hunter2@example.com"], "--base-url"),
@@ -206,7 +216,7 @@ def test_invalid_arguments(project: Path, arguments: list[str], expected: str) -
 def test_interrupt_during_startup_does_not_mention_a_server(project: Path) -> None:
     program = (
         "import signal; from kagent_apply.cli import main, run;"
-        " run._render = lambda *_: signal.default_int_handler(signal.SIGINT, None); main.main()"
+        " run.open_project = lambda *_: signal.default_int_handler(signal.SIGINT, None); main.main()"
     )
     done = subprocess.run([sys.executable, "-c", program, "run"], capture_output=True, text=True)
     assert done.returncode == 130
@@ -261,7 +271,7 @@ def test_local_skill_replaces_the_pinned_one(tmp_path: Path) -> None:
     path, pair = REPOSITORY / "examples/incident", "agent-team/python-runtime/incident-coordinator"
     rendered = Project.open(path).plan().revision(pair)
     skills = {"code-review": _write_skill(tmp_path / "skill", "code-review")}
-    root, reviewer = build_revision(rendered, pair, path, skills).members
+    root, reviewer = Workspace(path, skills).revision(pair).members
     variables = RunOverrides("", "http://localhost/v1", {})(root, template_variables(root))
     [skill] = json.loads(variables["KAGENT_CONFIG_JSON"])["agent_plugins"]["skills"]
     assert (root.skills, reviewer.skills) == ({f"sha256:{skill['sha256']}": "code-review"}, {})

@@ -73,7 +73,7 @@ ROWS = [[cell.strip() for cell in line.split("|")] for line in TABLE.strip("\n")
 CASES = [
     pytest.param(row[0], operation, expected, id=f"{operation.name} of {row[0]}")
     for row in ROWS[1:]
-    for operation, expected in zip(Operation, row[1:], strict=True)
+    for operation, expected in zip(Operation, [*row[1:], row[-1]], strict=True)  # UPDATE is like CHECKPOINT
 ]
 
 

@@ -1,0 +1,161 @@
+"""Reach a project's MCP servers from this machine, or the replacements that `--mcp` gives for them."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import socket
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+from kagent_apply.errors import ConfigError
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import format_choices, suggest
+
+if TYPE_CHECKING:
+    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.backends.local.secrets import Secrets
+    from kagent_render import ToolServer
+    from kagent_render.manifests.toolpins import PinnedTool
+
+_INHERITED: Final = ("PATH", "HOME", "LANG", "TMPDIR")
+"""The variables that a command gets without `--mcp-env`. Launchers such as `npx` need them."""
+
+
+@dataclass(frozen=True, slots=True)
+class McpOptions:
+    """The user's replacements for MCP servers.
+
+    Attributes:
+        replacements: A URL, a command line or `none`, by server name.
+        environment: The further variables that commands get.
+        keep_secrets: The servers whose Secrets are also sent to the URL that replaces them.
+    """
+
+    replacements: Mapping[str, str] = field(default_factory=dict)
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    keep_secrets: Collection[str] = ()
+
+
+def check_names(names: Collection[str], servers: Sequence[ToolServer]) -> None:
+    """Raise ConfigError unless each name is the `NAME` or `NAMESPACE/NAME` of one of `servers`."""
+    known = sorted({server.name for server in servers})
+    for name in sorted(set(names) - {*known, *map(str, servers)}):
+        near = suggest(name, known)
+        hint = f"did you mean `{near}`?" if near else f"use {format_choices(known)}" if known else None
+        raise ConfigError(f"the project has no MCP server named `{printable(name)}`", hint)
+
+
+@contextmanager
+def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None]]:
+    """Start the commands, and yield the endpoint of each replaced server, or None if it is left out.
+
+    Raises:
+        ConfigError: A command does not work.
+    """
+    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.cli.preview.stdio import serve_command
+
+    variables = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+    endpoints: dict[str, Endpoint | None] = dict.fromkeys(options.replacements)
+    with ExitStack() as stack:
+        for name, value in options.replacements.items():
+            if re.match("https?://", value):
+                endpoints[name] = Endpoint(value, keeps_secrets=name in options.keep_secrets)
+            elif value != "none":
+                program, *arguments = shlex.split(value)
+                command = [os.path.expanduser(program), *arguments]  # noqa: PTH111 - Path's method can raise
+                endpoints[name] = stack.enter_context(
+                    serve_command(name, command, {**variables, **options.environment})
+                )
+        yield endpoints
+
+
+def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secrets) -> dict[str, PinnedTool]:
+    """Ask a server, or its replacement, for the definitions of its tools.
+
+    Raises:
+        ConfigError: A Secret is missing, or the server cannot be used.
+    """
+    from kagent_apply.loop import run_on_loop
+    from kagent_apply.model.instance import Credential
+    from kagent_render.manifests.toolpins import PinnedTool
+    from kagent_runtime.config import ServerParams
+    from kagent_runtime.mcp import list_definitions
+    from kagent_runtime.tools import ToolError
+
+    if not (replacement or server.url):
+        hint = f"pass its URL or command with `--mcp {server.name}=...`"
+        raise ConfigError(f"the project does not define the MCP server `{server}`", hint)
+    headers = {name: value for name, value in server.headers.items() if isinstance(value, str)}
+    for name, value in server.headers.items():
+        if not isinstance(value, str) and (replacement is None or replacement.keeps_secrets):
+            if (secret := secrets.get(server.namespace, Credential("", value.name, value.key))) is None:
+                message = (
+                    f"the MCP server `{server}` needs the key `{value.key}` of the Secret `{value.name}`"
+                )
+                raise ConfigError(printable(message), "pass a file that contains it with `--secrets`")
+            headers[name] = secret.strip()
+    params = ServerParams(url=server.url, headers=headers, tls_insecure_skip_verify=not server.verifies_tls)
+    sse = server.uses_sse
+    if replacement:
+        params, sse = replacement.replace(params, sse=sse)
+    try:
+        found = run_on_loop(list_definitions(server.name, params, sse=sse))
+    except ToolError as error:
+        advice = None if replacement else suggest_replacement(server)
+        reason = error.message
+        for text in headers.values():
+            reason = reason.replace(text, "[redacted]") if len(text) >= 8 else reason
+        raise ConfigError(printable(reason), advice or "check the server and its URL") from None
+    return {it["name"]: PinnedTool(it) for it in found}
+
+
+def describe_binding(
+    server: ToolServer, entry: Mapping[str, Any], endpoints: Mapping[str, Endpoint | None], secrets: Secrets
+) -> Iterator[str]:
+    """Yield a line for each tool that a server's entry in a runtime configuration gives to the model."""
+    replacement = endpoints.get(server.name)
+    if replacement is None and server.name in endpoints:
+        return
+    try:
+        tools = server.pin.tools if server.pin else list_tools(server, replacement, secrets)
+    except ConfigError as error:
+        yield f"  ! {error.message}"
+        return
+    for name in entry.get("tools") or tools:
+        notes = [server.name, tools[name].access if name in tools else "not offered"]
+        notes += ["needs approval"] if entry.get("require_approval") else []
+        yield f"  {name} ({', '.join(notes)}{', pinned' if server.pin else ''})"
+
+
+def suggest_replacement(server: ToolServer) -> str | None:
+    """Return how to use a server whose address is in the cluster, or None if this machine can resolve it."""
+    address = urlsplit(server.url)
+    if server.service is None or _resolves(address.hostname or ""):
+        return None
+    port = address.port or (443 if address.scheme == "https" else 80)
+    local = port if port > 1024 else 8000 + port
+    service, namespace = server.service
+    forward = ["kubectl", "port-forward", "-n", namespace, f"service/{service}", f"{local}:{port}"]
+    option = ["--mcp", f"{server.name}={address.scheme}://localhost:{local}{address.path}"]
+    if not all(isinstance(value, str) for value in server.headers.values()):
+        option += ["--mcp-secrets", server.name]
+    lines = [f"run `{shlex.join(forward)}`, then add `{shlex.join(option)}`"]
+    if server.command:
+        lines.append(
+            f"or, if you trust its command, add `--mcp {shlex.quote(f'{server.name}={server.command}')}`"
+        )
+    lines.append(f"or leave it out with `--mcp {server.name}=none`")
+    return "\n        ".join(map(printable, lines))
+
+
+def _resolves(host: str) -> bool:
+    try:
+        return bool(socket.getaddrinfo(host, None))
+    except (OSError, UnicodeError):
+        return False

@@ -1,0 +1,170 @@
+"""Compile an agent from the working tree, notice edits to it, and apply them to a conversation."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+import kagent_render
+from kagent_apply.cli.names import choose_agent
+from kagent_apply.cli.preview.servers import describe_binding
+from kagent_apply.errors import ConfigError
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_render.common.console import use_color
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.text import Style, format_diagnostics
+from kagent_render.manifests.credentials import SourceExcerpts
+
+if TYPE_CHECKING:
+    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.backends.local.secrets import Secrets
+    from kagent_render import Plan, ToolServer
+
+
+@dataclass(slots=True)
+class Workspace:
+    """The files of the project at `path`, and their latest compilation.
+
+    `skills` maps skill names to directories that replace or add them. `color` is the value of `--color`.
+    """
+
+    path: Path
+    skills: Mapping[str, Path] = field(default_factory=dict)
+    color: str = "auto"
+    plan: Plan = field(init=False)
+    _stamps: Mapping[Path, object] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.compile()
+
+    def compile(self) -> None:
+        """Compile the project again. Raise RenderError if it or one of `skills` cannot be read."""
+        self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills)
+        self._stamps = self._read_stamps()
+
+    def has_edits(self) -> bool:
+        """Return whether a file was modified since the last compilation or the last call."""
+        before, self._stamps = self._stamps, self._read_stamps()
+        return before != self._stamps
+
+    def top_level_agents(self) -> list[str]:
+        """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
+        locks = {pair: self.plan.revision(pair).lock for pair in self.plan.pairs}
+        children = {
+            f"{pair.rpartition('/')[0]}/{template.name}"
+            for pair, lock in locks.items()
+            for template in lock.templates
+            if template.path
+        }
+        return [pair for pair, lock in locks.items() if pair not in children or lock.agent]
+
+    def report_errors(self, agent: str) -> bool:
+        """Print the errors that prevent the named agent from running, and return whether there are any."""
+        plan = self.plan
+        is_runnable = plan.writable
+        if is_runnable and any(it.is_error for it in plan.diagnostics):
+            # The preview of a lock-only project omits agents that kagent-runtime cannot run. The others work.
+            declared = [str(it.pair) for it in plan.report.pairs]
+            is_runnable = bool(plan.pairs) and choose_agent(agent, declared) in plan.pairs
+        if not is_runnable:
+            self._print([it for it in plan.diagnostics if it.is_error])
+        return not is_runnable
+
+    def report_warnings(self, pair: str) -> None:
+        """Print the warnings about one agent and the objects that it uses."""
+        lock = self.plan.revision(pair).lock
+        used = {lock.harness.name, lock.pair.template, *(it.name for it in lock.templates)}
+        used.update(it.name for it in lock.inputs)
+        self._print(
+            [
+                it
+                for it in self.plan.diagnostics
+                if it.severity is Severity.WARNING
+                and (not it.object or (it.object.namespace == lock.pair.namespace and it.object.name in used))
+            ]
+        )
+
+    def revision(self, pair: str) -> PreparedRevision:
+        """Return an agent's revision with the files of its skills. Unknown `skills` are added to it."""
+        from kagent_apply.revisions.skills import pack_skills
+        from kagent_apply.revisions.verified import prepare_revision
+        from kagent_runtime import ENGINES
+
+        revision = prepare_revision(AgentName(*pair.split("/")), self.plan.revision(pair))
+        if variants := {member.adapter for member in revision.members} - ENGINES.keys():
+            hint = "attach the template to a Harness of the `kagent`, `python`, `claude` or `codex` variant"
+            raise ConfigError(f"`run` does not support the `{min(variants)}` variant", hint)
+        content, identity = dict(self.plan.skills(pair)), revision.revision
+        root, *others = revision.members
+        for name in sorted(
+            self.skills.keys() - {name for it in revision.members for name in it.skills.values()}
+        ):
+            digest, files = kagent_render.load_skill_directory(name, self.skills[name])
+            content[digest] = files
+            identity = "sha256:" + hashlib.sha256(f"{identity} {digest}".encode()).hexdigest()
+            root = replace(root, skills={**root.skills, digest: name})
+        return replace(revision, revision=identity, members=(root, *others), skills=pack_skills(content))
+
+    def servers(self, pair: str) -> dict[str, ToolServer]:
+        """Return the MCP servers that an agent and its sub-agents use, by name."""
+        names = {entry.get("name") for agent in self._configurations(pair) for entry in _bindings(agent)}
+        # Only a kagent 0.x agent can use a server of another namespace.
+        nearest_last = sorted(
+            self.plan.servers, key=lambda it: (it.is_used, pair.startswith(f"{it.namespace}/"))
+        )
+        return {server.name: server for server in nearest_last if server.name in names}
+
+    def describe_tools(
+        self, pair: str, endpoints: Mapping[str, Endpoint | None], secrets: Secrets
+    ) -> Iterator[str]:
+        """Yield a heading for an agent and each of its sub-agents, followed by a line for each tool."""
+        servers = self.servers(pair)
+        for agent in self._configurations(pair):
+            yield f"{agent['name']}:"
+            for entry in _bindings(agent):
+                if "name" in entry:
+                    yield from describe_binding(servers[entry["name"]], entry, endpoints, secrets)
+                else:
+                    yield f"  {entry['params']['url'].rpartition('/')[2]} (Dedicated agent)"
+            yield from (f"  {it['name']} (Shared agent)" for it in agent.get("sub_agents", ()))
+            yield from (f"  {it['name']} (skill)" for it in agent.get("agent_plugins", {}).get("skills", ()))
+
+    def _configurations(self, pair: str) -> Iterator[dict[str, Any]]:
+        from kagent_apply.backends.local.commands import read_container
+        from kagent_apply.backends.local.overrides import walk_agents
+        from kagent_runtime.config import CONFIG_VARIABLE
+
+        for manifest in self.plan.revision(pair).manifests.values():
+            yield from walk_agents(json.loads(read_container(manifest).environment[CONFIG_VARIABLE]))
+
+    def _read_stamps(self) -> dict[Path, object]:
+        stamps: dict[Path, object] = {}
+        for path in (
+            *self.plan.watched_files(),
+            *(it for top in self.skills.values() for it in top.rglob("*")),
+        ):
+            with suppress(OSError):
+                stamps[path] = (status := path.stat()).st_mtime_ns, status.st_size
+        return stamps
+
+    def _print(self, diagnostics: Sequence[Diagnostic]) -> None:
+        if diagnostics:
+            colored = use_color(self.color, sys.stderr)
+            lines = SourceExcerpts(self.plan.report.root.checkout.read_source).line
+            text = format_diagnostics(
+                diagnostics, Style(colored), lines, lambda path: os.path.relpath(self.path / path)
+            )
+            click.echo(f"{text}\n", err=True, color=colored)
+
+
+def _bindings(agent: Mapping[str, Any]) -> list[dict[str, Any]]:
+    return [*agent.get("http_tools", ()), *agent.get("sse_tools", ())]

@@ -1,0 +1,162 @@
+"""The `tools` commands, which compare MCP servers with their pins and write the pins."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+import kagent_render
+from kagent_apply.cli.preview.servers import McpOptions, check_names, list_tools, open_replacements
+from kagent_apply.cli.run import mcp_options, open_project, repo_option, secrets_option
+from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_render.common.console import ExitCode, print_error
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import plural
+
+if TYPE_CHECKING:
+    from kagent_render import ToolServer
+    from kagent_render.manifests.toolpins import ToolPin
+
+_servers_argument = click.argument("names", metavar="[SERVER]...", nargs=-1)
+
+
+@click.group()
+def command() -> None:
+    """Pin the tools of MCP servers, and check them for drift."""
+
+
+@command.command()
+@_servers_argument
+@repo_option
+@secrets_option
+@mcp_options
+def pin(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions) -> None:
+    """Write each server's tools to .kagent/tools/NAMESPACE/SERVER.yaml.
+
+    SERVER is NAME or NAMESPACE/NAME. By default, all servers that agents use are pinned. If one fails, no
+    file is changed. Marks that you added with `readOnly: true` are kept.
+    """
+    from kagent_runtime.engine import write_durably
+
+    project = open_project(repo)
+    servers = _select(project, names, mcp, lambda server: server.is_used)
+    with _connect(mcp, secrets) as fetch:
+        pins = [(server, fetch(server)) for server in servers]
+    for server, new in pins:
+        if new != server.pin:
+            try:
+                write_durably(project.path / new.path, new.to_yaml().encode())
+            except OSError as error:
+                raise ConfigError(f"cannot write `{new.path}`: {describe_os_error(error)}") from None
+        state = "is current" if new == server.pin else "was written"
+        click.echo(f"{os.path.relpath(project.path / new.path)} {state} ({plural(len(new.tools), 'tool')})")
+        _print_drift(server, new)
+    if any(new != server.pin for server, new in pins):
+        click.echo("Run `kagent-render render`, then review the change with `kagent-render diff`.", err=True)
+
+
+@command.command()
+@_servers_argument
+@repo_option
+@secrets_option
+@mcp_options
+def check(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions) -> None:
+    """Compare each server's tools with its pin.
+
+    By default, all servers that have a pin are checked. The exit code is 1 if one has drifted, and 2 if one
+    cannot be checked.
+    """
+    status = ExitCode.CLEAN
+    servers = _select(open_project(repo), names, mcp, lambda server: bool(server.pin or server.pin_error))
+    with _connect(mcp, secrets) as fetch:
+        for server in servers:
+            try:
+                if server.pin is None:
+                    raise _unpinned_error(server)
+                current = fetch(server)
+            except ConfigError as error:
+                print_error(error.message, error.hint)
+                status = ExitCode.USAGE
+                continue
+            click.echo(
+                f"{server} {'matches its pin' if current == server.pin else 'has drifted from its pin'}"
+            )
+            _print_drift(server, current)
+            status = max(status, ExitCode.CLEAN if current == server.pin else ExitCode.FINDINGS)
+    if status is ExitCode.FINDINGS:
+        click.echo("To accept and review the changes, run `kagent-apply tools pin`.", err=True)
+    raise click.exceptions.Exit(status)
+
+
+def _select(
+    project: kagent_render.Project,
+    names: tuple[str, ...],
+    mcp: McpOptions,
+    by_default: Callable[[ToolServer], bool],
+) -> list[ToolServer]:
+    """Return the servers that the arguments name, or else those that `by_default` accepts."""
+    plan = project.preview(kagent_render.Options(offline=True))
+    # Other errors, such as a tool that is not pinned yet, must not prevent pinning.
+    if not plan.servers and (error := next((it for it in plan.diagnostics if it.is_error), None)):
+        raise ConfigError(f"{error.source}: {error.message}", error.hint)
+    check_names([*names, *mcp.replacements], plan.servers)
+    selected = [
+        server
+        for server in plan.servers
+        if ({server.name, str(server)} & set(names) if names else by_default(server))
+        and mcp.replacements.get(server.name) != "none"
+    ]
+    if not selected:
+        raise ConfigError("no MCP server is selected", "bind a server to an agent and pin it, or name one")
+    return selected
+
+
+@contextmanager
+def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[ToolServer], ToolPin]]:
+    """Yield a function that returns the pin that a server would get now."""
+    from kagent_apply.backends.local.secrets import Secrets, read_secrets
+    from kagent_render.manifests.toolpins import ToolPin, parse_pin
+
+    def fetch(server: ToolServer) -> ToolPin:
+        tools = list_tools(server, endpoints.get(server.name), secrets)
+        for name, old in server.pin.tools.items() if server.pin else ():
+            if old.marked_read_only and name in tools and not tools[name].is_annotated:
+                tools[name] = replace(tools[name], marked_read_only=True)
+        if not tools:
+            raise ConfigError(
+                f"the MCP server `{server}` offers no tools", "check its settings and credentials"
+            )
+        # Reading the text back gives the pin exactly as the renderer will see it.
+        text = ToolPin(server.namespace, server.name, tools).to_yaml()
+        new = parse_pin(server.namespace, server.name, text.encode(errors="replace"))
+        if isinstance(new, Diagnostic):
+            raise ConfigError(printable(f"the tools of `{server}` cannot be pinned: {new.message}"))
+        # An entry whose keys were only reordered stays as it is, so that the review does not show it.
+        same = {name: it for name, it in (server.pin or new).tools.items() if it == new.tools.get(name)}
+        return replace(new, tools={**new.tools, **same})
+
+    secrets = read_secrets(secrets_file) if secrets_file else Secrets()
+    with open_replacements(mcp) as endpoints:
+        yield fetch
+
+
+def _unpinned_error(server: ToolServer) -> ConfigError:
+    if error := server.pin_error:
+        return ConfigError(printable(f"{error.source}: {error.message} ({error.reason})"), error.hint)
+    return ConfigError(f"the MCP server `{server}` has no pin", f"run `kagent-apply tools pin {server.name}`")
+
+
+def _print_drift(server: ToolServer, new: ToolPin) -> None:
+    old = server.pin.tools if server.pin else {}
+    for name in sorted(old.keys() | new.tools.keys()):
+        if name not in new.tools:
+            click.echo(printable(f"  - {name}"))
+        elif old.get(name) != new.tools[name]:
+            click.echo(printable(f"  {'~' if name in old else '+'} {name} ({new.tools[name].access})"))

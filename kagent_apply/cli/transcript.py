@@ -1,0 +1,153 @@
+"""The `transcript` and `logs` commands, which also read conversations whose server is not running."""
+
+from __future__ import annotations
+
+import json
+import os
+import sqlite3
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+import click
+
+from kagent_apply.cli.names import matches_agent, matches_id, resolve_instance
+from kagent_apply.cli.options import (
+    INSTANCE_HELP,
+    ClientOptions,
+    client_options,
+    instance_argument,
+    namespace_option,
+)
+from kagent_apply.cli.output import serialize_values
+from kagent_apply.errors import ConfigError, RequestError, describe_os_error
+from kagent_render.common.diagnostics.text import printable
+
+
+@click.command(epilog=INSTANCE_HELP)
+@instance_argument
+@namespace_option
+@client_options
+def transcript(options: ClientOptions, namespace: str, instance_id: str) -> None:
+    """Show each turn with complete tool arguments, results, approvers, sub-agent calls and usage.
+
+    If the server does not have the instance, the conversations of `kagent-apply run` are searched.
+    """
+    try:
+        with options.connect() as client:
+            instance = resolve_instance(client, namespace, instance_id)
+            turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]
+    except RequestError:
+        if not (found := _find_local(instance_id, list(_state_home().glob("*/conversations/*")))):
+            raise
+        turns = _read_turns(*found)
+    if options.output != "table":
+        click.echo(serialize_values({"turns": turns}, options.output))
+    elif turns:
+        click.echo("\n\n".join("\n".join(map(printable, _format_turn(turn))) for turn in turns))
+    else:
+        click.echo("no messages have been sent yet", err=True)
+
+
+@click.command()
+@instance_argument
+@click.option(
+    "--state",
+    type=click.Path(path_type=Path, file_okay=False),
+    envvar="KAGENT_APPLY_STATE",
+    help="The server's --state, if it has one.",
+)
+def logs(instance_id: str, state: Path | None) -> None:
+    """Print the logs of an instance on this machine.
+
+    ID can be shortened. An agent's name selects its newest instance. The server does not have to be running.
+    """
+    home = _state_home()
+    directories = [state] if state else [*home.glob("*"), *home.glob("*/conversations/*")]
+    _, name = _find_local(instance_id, directories) or (None, instance_id)
+    logs = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
+    paths = [it for it in logs if matches_id(name, it.stem.removeprefix("ai-")[:36])]
+    if not paths:
+        raise ConfigError(
+            f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
+            "use an ID from `kagent-apply list`, and the server's `--state`; only local processes have logs",
+        )
+    for path in sorted(paths, key=lambda path: path.stem):
+        click.echo(f"==> {path} <==", err=True)
+        try:
+            text = path.read_text(errors="replace")
+        except OSError as error:
+            raise ConfigError(f"cannot read `{path}`: {describe_os_error(error)}") from None
+        for line in text.expandtabs().splitlines():
+            click.echo(printable(line))
+
+
+def _state_home() -> Path:
+    from kagent_apply.settings.model import state_home  # Imports pydantic, which is slow.
+
+    return state_home(os.environ, Path.home())
+
+
+def _open_read_only(directory: Path) -> closing[sqlite3.Connection]:
+    return closing(sqlite3.connect(f"{(directory / 'store.sqlite').absolute().as_uri()}?mode=ro", uri=True))
+
+
+def _find_local(name: str, directories: list[Path]) -> tuple[Path, str] | None:
+    """Return the state directory and ID of the newest instance that an ID or an agent's name matches."""
+    query = "SELECT id, namespace || '/' || harness || '/' || agent_template FROM instance"
+    found = {}
+    for directory in directories:
+        with suppress(sqlite3.Error), _open_read_only(directory) as database:
+            for full, agent in database.execute(query):
+                if matches_id(name, full) or matches_agent(name, agent):
+                    found[full] = directory
+    return (found[max(found)], max(found)) if found else None  # IDs start with their creation time.
+
+
+def _read_turns(directory: Path, instance_id: str) -> list[dict[str, Any]]:
+    """Read a conversation from a copy of its store, which a running server may have locked."""
+    from kagent_apply.conversations.transcript import describe_turn
+    from kagent_apply.store.sql import open_store
+    from kagent_apply.store.tasks import TaskStore
+
+    with tempfile.TemporaryDirectory() as temporary:
+        copy = Path(temporary, "store.sqlite")
+        copy.touch(mode=0o600)
+        with _open_read_only(directory) as source, closing(sqlite3.connect(copy)) as target:
+            source.backup(target)
+        with closing(open_store(f"sqlite:///{copy}")) as store:
+            tasks = TaskStore(store.database)
+            stored, _ = tasks.page(instance_id, "", 2**31 - 1, inherited=True)
+            return [describe_turn(tasks, task) for task in reversed(stored)]
+
+
+def _format_turn(turn: Mapping[str, Any]) -> Iterator[str]:
+    yield from _prefix("> ", turn["message"])
+    for call in turn["calls"]:
+        caller = f"{call['agent']} " if call["agent"] else ""
+        origin = call["server"] or call["kind"] + (
+            " agent" if call["kind"] in ("shared", "dedicated") else ""
+        )
+        yield f"{caller}→ {call['name']} ({origin}): {json.dumps(call['arguments'], ensure_ascii=False)}"
+        if approval := call["approval"]:
+            verdict = f"{'approved' if approval['approved'] else 'denied'} by {approval['by']}"
+            yield f"  {verdict}: {approval['reason']}" if approval["reason"] else f"  {verdict}"
+        if "turn" in call:
+            yield from (f"  │ {line}" for line in _format_turn(call["turn"]))
+        elif call["result"] is not None:
+            yield from _prefix("  ✗ " if call["status"] == "failed" else "  ← ", call["result"])
+        elif call["status"] != "denied":
+            yield f"  ({call['status']}, no result)"
+    yield from (f"! {notice}" for notice in turn["notices"])
+    yield from turn["reply"].expandtabs().splitlines()
+    if turn["state"] != "COMPLETED":
+        yield f"[{turn['state']}]" + (f" {turn['failure']['message']}" if turn["failure"] else "")
+    if used := turn["usage"]:
+        yield f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
+
+
+def _prefix(first: str, text: str) -> Iterator[str]:
+    for number, line in enumerate(text.expandtabs().splitlines() or [""]):
+        yield f"{' ' * len(first) if number else first}{line}"

@@ -1,0 +1,107 @@
+"""Describe a task as a turn of a transcript, with every call that its agents made.
+
+See docs/guides/conversations.md for the keys.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from typing import Any
+
+from a2a.types import a2a_pb2
+from google.protobuf.json_format import MessageToDict
+
+from kagent_apply.store.tasks import StoredTask, TaskStore
+from kagent_runtime import approvals, protocol, usage
+
+Json = dict[str, Any]
+
+
+def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
+    """Build a turn from a task's stored events. A call to a Dedicated agent contains that agent's turn."""
+    task, calls, asked = a2a_pb2.Task(), list[Json](), list[tuple[approvals.ToolCall, Json]]()
+    running: dict[str, Json] = {}
+    for event in map(a2a_pb2.StreamResponse.FromString, tasks.events(stored.key)):
+        protocol.apply_event(task, event)
+        if requested := approvals.pending_calls(event.status_update.status):
+            asked = [
+                (it, _describe_call("tool", it.name, it.server, it.agent, it.arguments)) for it in requested
+            ]
+            calls += (call for _, call in asked)
+        elif asked and event.task.history:
+            _record_decisions(event.task.history[-1], asked)
+            asked = []
+        elif (activity := protocol.read_activity(event.status_update.status)) and activity.kind != "notice":
+            if activity.phase == "started":
+                running[activity.id] = _record_start(activity, calls)
+            elif call := running.pop(activity.id, None):
+                call |= {"status": activity.phase, "result": activity.detail}
+    for child in tasks.children(stored):
+        _attach_child(describe_turn(tasks, child), child.path, calls)
+    failure = protocol.read_failure(task.status)
+    return {
+        "id": task.id,
+        "state": a2a_pb2.TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
+        "message": "\n".join(part.text for message in task.history[:1] for part in message.parts),
+        "calls": calls,
+        "reply": protocol.reply_text(task),
+        "notices": MessageToDict(task.metadata).get(protocol.NOTICES_KEY, []),
+        "failure": asdict(failure) if failure else None,
+        "usage": usage.read_usage(task.metadata).payload() or None,
+    }
+
+
+def _describe_call(kind: str, name: str, server: str, agent: str, arguments: object) -> Json:
+    return {
+        "kind": kind,
+        "name": name,
+        "server": server,
+        "agent": agent,
+        "arguments": arguments,
+        "approval": None,
+        "status": "waiting",
+        "result": None,
+    }
+
+
+def _record_decisions(answer: a2a_pb2.Message, asked: Sequence[tuple[approvals.ToolCall, Json]]) -> None:
+    sender = MessageToDict(answer.metadata).get(protocol.SENDER_KEY, "")
+    calls = {request.id: call for request, call in asked}
+    for decision in approvals.read_decisions(answer, [request for request, _ in asked]):
+        calls[decision.call.id] |= {
+            "approval": {"approved": decision.approved, "by": sender, "reason": decision.reason},
+            "status": "approved" if decision.approved else "denied",
+        }
+
+
+def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
+    """Mark the approved call that an activity starts as running, or else add a new call. Return the call."""
+    arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
+    if activity.kind == "tool":
+        arguments = activity.detail
+        with suppress(ValueError, RecursionError):
+            arguments = json.loads(activity.detail)
+    new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
+    same = ("name", "server", "agent", "arguments")
+    approved = (it for it in calls if it["status"] == "approved" and all(it[key] == new[key] for key in same))
+    if (call := next(approved, new)) is new:
+        calls.append(new)
+    call["status"] = "started"
+    return call
+
+
+def _attach_child(turn: Json, path: str, calls: Sequence[Json]) -> None:
+    """Add a Dedicated agent's turn to the first call that gave the agent at `path` the same task."""
+    name = path.rpartition("/")[2].replace("-", "_")
+    for call in calls:
+        is_match = (call["kind"], call["name"], call["arguments"]) == (
+            "dedicated",
+            name,
+            {"task": turn["message"]},
+        )
+        if is_match and "turn" not in call:
+            call["turn"] = turn
+            return

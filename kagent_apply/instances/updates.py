@@ -1,0 +1,70 @@
+"""Move an instance to its agent's current revision between two turns, and keep its conversation.
+
+The transaction that begins the operation also switches the instance to the new revision. The steps only make
+the actors follow, and are repeated after a crash. No message is accepted in between, so a tree never runs a
+mixture of revisions.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+from kagent_apply.backends.substrate.driver import ActorUpdater
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.executor import OperationExecutor
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import Instance, LifecycleStatus, PreparedRevision
+from kagent_apply.store.interface import LeaseRequest, TaskOpenError
+
+
+def check_update(executor: OperationExecutor, instance: Instance, new: PreparedRevision) -> None:
+    """Raise OperationError, with the reason, if the instance's saved state cannot continue on `new`."""
+    old = executor.store.revision(instance.agent, instance.revision) or new
+    before, after = ({member.path: member.adapter for member in it.members} for it in (old, new))
+    if not isinstance(executor.drivers(new.target), ActorUpdater):
+        problem = "the server cannot move Substrate's actors to another ActorTemplate"
+    elif changed := sorted(before.keys() ^ after.keys()):
+        problem = f"the Dedicated agent `{changed[0]}` was {'added' if changed[0] in after else 'removed'}"
+    elif before != after:
+        problem = f"the engine changed from `{before['']}` to `{after['']}`"
+    else:
+        return
+    message, hint = f"cannot update the instance, because {problem}", "start a new conversation"
+    raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.UPDATE_REFUSED, message, hint)
+
+
+def begin_update(
+    executor: OperationExecutor, before: Instance, status: LifecycleStatus, revision: PreparedRevision
+) -> partial[Instance | None]:
+    """Return the write that begins an UPDATE operation, for `OperationExecutor.claim`."""
+    templates = {member.path: member.actor_template for member in revision.members}
+    after = replace(
+        before,
+        revision=revision.revision,
+        status=replace(status, issued=True),  # The old revision may be gone, so there is no way back.
+        members=tuple(
+            replace(it, actor_template=templates[it.path], previous_template=it.actor_template)
+            for it in before.members
+        ),
+        updated_at=executor.clock.utc_not_before(before.updated_at),
+    )
+    return partial(_switch, executor, before, after, revision)
+
+
+def _switch(
+    executor: OperationExecutor,
+    before: Instance,
+    after: Instance,
+    revision: PreparedRevision,
+    lease: LeaseRequest,
+) -> Instance | None:
+    try:
+        return executor.store.switch_revision(before, after, revision, lease)
+    except TaskOpenError:
+        raise OperationError(
+            StatusCode.FAILED_PRECONDITION,
+            Reason.TASK_IN_PROGRESS,
+            "cannot update the instance while a task is running or waiting for approval",
+            "let the task finish, or cancel it",
+        ) from None

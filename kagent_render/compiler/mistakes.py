@@ -1,0 +1,63 @@
+"""Report manifests that match their schema, but do not do what their author expects."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.stand_ins import list_templates
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import AgentBinding, Inventory, ManifestObject
+from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
+
+_TEMPLATE_ACTION: Final = re.compile(
+    r"\{\{-?\s*(\.(Agent(Template)?Name(space)?|Description|ToolNames)\b|include )"
+)
+_LOCAL_URL: Final = re.compile(r"https?://localhost(?![\w.-])", re.IGNORECASE)
+
+
+def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
+    """Yield errors in the annotation for Dedicated agents, and warnings about prompts and local addresses."""
+    for template in list_templates(inventory):
+        if template.is_v1:
+            names = [tool.name for tool in template.tools if isinstance(tool, AgentBinding)]
+            yield from _check_dedicated(template, names, config)
+        prompt = template.system_prompt
+        if template.prompt_sources is None and isinstance(prompt, str) and _TEMPLATE_ACTION.search(prompt):
+            yield template.document.diagnostic(
+                Reason.FIELD_IGNORED,
+                ("spec", "systemPrompt"),
+                "the model gets `{{ ... }}` as it is written, because the prompt is not a template",
+                hint="add `promptTemplate: {}` to expand it",
+                severity=Severity.WARNING,
+            )
+    for agent in inventory.agents.values():
+        if isinstance(agent.template, str):
+            yield from _check_dedicated(agent, [], config)
+    for server in () if is_preview else inventory.mcp_servers.values():
+        if _LOCAL_URL.match(server.url):
+            yield server.document.diagnostic(
+                Reason.EGRESS_UNSUPPORTED,
+                ("spec", "url"),
+                "in a cluster, `localhost` is the agent itself",
+                hint=f"commit the deployed server's URL, and use `kagent-apply run --mcp {server.name}=URL`",
+                severity=Severity.WARNING,
+            )
+
+
+def _check_dedicated(
+    owner: ManifestObject, bindings: list[str], config: RenderConfig
+) -> Iterator[Diagnostic]:
+    field = ("metadata", "annotations", DEDICATED_ANNOTATION)
+    names = list_dedicated(owner.document)
+    if names and (config.locks_only or config.replaces_runtimes):
+        message = "kagent's controller ignores this annotation, and would run the sub-agents as Shared"
+        hint = "remove it, or use the target `ateapi/v1` with `kagent-apply`"
+        yield owner.document.diagnostic(Reason.CAPABILITY_UNSUPPORTED, field, message, hint=hint)
+    elif unknown := [name for name in names if name not in bindings]:
+        message = f"{owner.title} has no `subAgent` named `{unknown[0]}`"
+        hint = "list the `name` of each sub-agent, separated by commas, on the object that binds them"
+        yield owner.document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)

@@ -1,0 +1,109 @@
+"""List a project's MCP servers for the commands that connect to them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final
+from urllib.parse import urlsplit
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.stand_ins import list_templates
+from kagent_render.manifests.credentials import format_command
+from kagent_render.manifests.hub import (
+    ConfigMapKeyRef,
+    Inventory,
+    McpBinding,
+    McpProtocol,
+    McpServer,
+    SecretKeyRef,
+)
+from kagent_render.manifests.toolpins import ToolPin
+
+_SERVICE_LABEL: Final = "svc"
+
+
+@dataclass(frozen=True, slots=True)
+class ToolServer:
+    """An MCP server that a project defines or refers to.
+
+    Attributes:
+        url: Empty if the project only refers to the server.
+        headers: The value of each request header, or the Secret key that has it.
+        service: The name and namespace of a Service, if the URL's host has that form.
+        command: For display only: the command of the kmcp stdio server behind that Service, if any.
+        is_used: Whether a template binds the server.
+        pin_error: The reason that the server's pin cannot be read, if it is damaged.
+    """
+
+    namespace: str
+    name: str
+    url: str = ""
+    uses_sse: bool = False
+    verifies_tls: bool = True
+    headers: Mapping[str, str | SecretKeyRef] = field(default_factory=dict, repr=False)
+    service: tuple[str, str] | None = None
+    command: str = ""
+    is_used: bool = False
+    pin: ToolPin | None = None
+    pin_error: Diagnostic | None = None
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
+    """Yield the servers of a compiled project, sorted by namespace and name. The project may have errors."""
+    inventory = preparation.inventory
+    bound: dict[tuple[str, str], McpServer | None] = {}
+    for template in list_templates(inventory):
+        for tool in (it for it in template.tools if isinstance(it, McpBinding)):
+            server = inventory.mcp_servers.get((tool.server_kind, template.namespace, tool.server_name))
+            bound[server.identity if server else (template.namespace, tool.server_name)] = server
+    servers = {it.identity: it for it in inventory.mcp_servers.values()} | bound
+    errors = {it.source.path: it for it in preparation.diagnostics if it.is_error and it.source}
+    for key, server in sorted(servers.items()):
+        yield replace(
+            _describe(server, inventory) if server else ToolServer(*key),
+            is_used=key in bound,
+            pin=inventory.tool_pins.get(key),
+            pin_error=errors.get(ToolPin(*key, {}).path),
+        )
+
+
+def _describe(server: McpServer, inventory: Inventory) -> ToolServer:
+    headers: dict[str, str | SecretKeyRef] = {}
+    for header in server.headers:
+        if not isinstance(value := header.value, ConfigMapKeyRef):
+            headers[header.name] = value
+        elif config_map := inventory.config_maps.get((server.namespace, value.name)):
+            headers[header.name] = config_map.data.get(value.key, "")
+    service = _find_service(server)
+    kmcp = inventory.mcp_servers.get(("MCPServer", service[1], service[0])) if service else None
+    deployment = kmcp.spec["deployment"] if kmcp and kmcp.spec.get("transportType") != "http" else {}
+    return ToolServer(
+        *server.identity,
+        server.url,
+        server.protocol is McpProtocol.SSE,
+        not (server.tls and server.tls.disable_verify),
+        headers,
+        service,
+        format_command([deployment["cmd"], *deployment.get("args", ())]) if deployment.get("cmd") else "",
+    )
+
+
+def _find_service(server: McpServer) -> tuple[str, str] | None:
+    try:
+        address = urlsplit(server.url)
+        labels = (address.hostname or "").split(".") if address.port != 0 else []
+    except ValueError:
+        return None
+    match labels:
+        case [name] if name not in ("", "localhost") and ":" not in name:
+            return name, server.namespace
+        case [name, namespace] if address.scheme == "http":  # A public server would use HTTPS.
+            return name, namespace
+        case [name, namespace, label, *_] if label == _SERVICE_LABEL:
+            return name, namespace
+    return None

@@ -1,0 +1,244 @@
+"""Test `tools`, `run --mcp`, `/reload` and the tutorial, with two releases of kubernetes-mcp-server."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kagent_apply.cli.conformance.mcp_server import serving_mcp
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_apply.cli.preview.session import Conversation
+from kagent_runtime.pins import find_undeclared
+from kagent_runtime.protocol import DRIFT_KEY, TRANSCRIPT_EXTENSION
+from tests.apply.backends.local.processes import is_alive, until
+from tests.apply.cli.calling import call
+from tests.apply.cli.stdio_server import COMMAND
+from tests.cli.team import edit
+from tests.cli.test_tool_pins import PIN, create_project, review
+from tests.docs.console import matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page
+from tests.docs.reason_examples import apply_diff
+from tests.npm import npm_install
+from tests.running import run
+from tests.sources.git_repositories import git
+from tests.support import REPOSITORY, skip_or_fail
+
+pytestmark = pytest.mark.process
+
+_RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")
+_KUBECONFIG = {
+    "current-context": "closed",
+    "clusters": [{"name": "closed", "cluster": {"server": "https://127.0.0.1:1"}}],
+    "contexts": [{"name": "closed", "context": {"cluster": "closed"}}],
+}
+
+
+@pytest.fixture
+def empty(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    (tmp_path / "kubeconfig").write_text(json.dumps(_KUBECONFIG))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    (tmp_path / "project").mkdir()
+    monkeypatch.chdir(tmp_path / "project")
+    return tmp_path / "project"
+
+
+@pytest.fixture
+def project(empty: Path) -> Path:
+    return create_project(empty)
+
+
+def _kubernetes_server(release: str) -> Path:
+    directory = npm_install(REPOSITORY / "tests/oracles/kubernetes-mcp", "kubernetes-mcp-server")
+    path = directory / "node_modules" / release / "bin/kubernetes-mcp-server-linux-amd64"
+    if not path.exists():
+        skip_or_fail("this build of kubernetes-mcp-server needs Linux on x86-64")
+    path.chmod(0o755)
+    return path
+
+
+def test_upgrade_of_a_real_server_is_reviewed_and_held_back(project: Path) -> None:
+    old, new = (
+        ("--mcp", f"cluster={_kubernetes_server(it)}", "--mcp-env", "KUBECONFIG") for it in ("old", "new")
+    )
+    assert call("tools", "pin", *old).status == 0
+    run("render", cwd=project)
+    git(project, "add", "-A")
+    git(project, "commit", "-qm", "Pin the server")
+    pinned = {
+        it["name"]: it["description"] for it in yaml.safe_load((project / PIN).read_text())["spec"]["tools"]
+    }
+    assert (call("tools", "check", *old).status, call("tools", "check", *new).status) == (0, 1)
+
+    calls = [Call("configuration_view"), Call("pods_list", {"fieldSelector": "added=later"})]
+    with scripted_model(lambda request: "Done." if request.results else calls) as model:
+        command = [*_RUN, "--base-url", model.url, *new, "-m", "Look.", "-o", "json"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=180)
+    assert done.returncode == 0, done.stderr
+    offered = model.requests[0].tools
+    assert offered == {name: text.strip() for name, text in pinned.items() if not name.startswith("helm_")}
+    assert "resources_scale" not in repr([request.body for request in model.requests])
+    metadata = json.loads(done.stdout)["task"]["metadata"]
+    made = {it["name"]: it for it in metadata[TRANSCRIPT_EXTENSION]["calls"]}
+    assert "https://127.0.0.1:1" in made["configuration_view"]["result"]
+    assert "no argument named fieldSelector" in made["pods_list"]["result"]
+    assert metadata[DRIFT_KEY] == ["cluster"]
+    assert "new: resources_scale" in done.stderr
+    assert "differs from its pin" in (Conversation.latest(project).directory / "server.log").read_text()
+
+    assert call("tools", "pin", *new).status == 0
+    first = review(project)[0]
+    assert (first["name"], first["detail"]) == (
+        "RemoteMCPServer cluster: resources_scale",
+        "destructive, no approval",
+    )
+
+
+def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def script(request: ModelRequest) -> Reply:
+        if "status update" in request.system:
+            return "All is well."
+        steps: list[Reply] = [
+            Call("load_skill", {"name": "triage"}),
+            Call("pods_delete", {"name": "web"}),
+            Call("writer", {"task": "Report."}),
+            "Done.",
+        ]
+        return steps[len(request.results)]
+
+    (tmp_path / "kubernetes-mcp-server").symlink_to(_kubernetes_server("new"))
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    output = ""
+    for block in code_blocks(read_page("docs/guides/developing.md")):
+        if block.language != "console":
+            (path := empty / block.path).parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(apply_diff(path, block.text) if block.language == "diff" else block.text)
+        for line, shown in re.findall(r"(?m)^\$ (.*)\n((?:[^$].*\n)*)", block.text):
+            match shlex.split(line):
+                case ["kagent-apply", "run", *arguments]:
+                    with scripted_model(script) as model:
+                        command = [*_RUN, *arguments, "--base-url", model.url]
+                        done = subprocess.run(
+                            command,
+                            input="/tools\nFix web.\napprove\n",
+                            capture_output=True,
+                            text=True,
+                            timeout=180,
+                        )
+                    status, output = done.returncode, done.stdout + done.stderr
+                    assert "pods_delete (cluster, destructive, needs approval, pinned)" in output
+                case ["kagent-apply", *arguments]:
+                    result = call(*arguments)
+                    status, output = result.status, result.out + result.err
+                case _:
+                    status, output = run_command(line, empty)
+            assert (status, matches_output(shown, output)) == (0, True), f"{line}\n{output}"
+    for expected in ("Read the events first", '{"name": "web"}', "approved by local", "│ All is well."):
+        assert expected in output
+    for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
+        example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
+        assert len({re.sub(r'"?\w{40}"?', "", it.read_text()) for it in (path, example)}) == 1, example
+
+
+def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path) -> None:
+    def script(request: ModelRequest) -> Reply:
+        if not request.results:
+            return Call(request.prompt)
+        return json.dumps([request.results[0], "Be brief" in request.system, request.texts("user")])
+
+    def say(text: str) -> tuple[str, bool, list[str]]:
+        assert chat.stdin is not None
+        assert chat.stdout is not None
+        print(text, file=chat.stdin, flush=True)
+        result, is_brief, history = json.loads(chat.stdout.readline())
+        return result, is_brief, history
+
+    (project / PIN).unlink()
+    agent, errors = project / "agents/assistant.yaml", project.parent / "errors"
+    with scripted_model(script) as model, errors.open("w") as stderr:
+        command = [*_RUN, "--base-url", model.url, "--mcp", f"cluster={COMMAND}", "--mcp-env", "NAMED=1"]
+        with subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True
+        ) as chat:
+            try:
+                assert {"NAMED", "KUBECONFIG"} & set(say("variables")[0].split()) == {"NAMED"}
+                edit(agent, "Say so", "Be brief. Say so")
+                first, is_brief, _ = say("pid")
+                assert (is_brief, "type /reload" in errors.read_text()) == (False, True)
+                assert say("/reload\n/retry") == (first, True, ["variables", "pid", "pid"])
+                say("exit")
+                second = int(say("pid")[0])
+                assert (is_alive(int(first)), is_alive(second)) == (False, True)
+            finally:
+                chat.kill()
+    assert until(lambda: not is_alive(second))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["--mcp", "cluster=/no/such/program"], "No such file"),
+        (["--mcp", "cluster=sh -c 'echo No config. >&2; exit 3'"], "status 3: No config."),
+        (["--mcp", "cluster=echo hello"], "not MCP"),
+        (["clustre"], "did you mean `cluster`?"),
+    ],
+)
+def test_failed_pin_keeps_the_file(project: Path, arguments: list[str], expected: str) -> None:
+    before, done = (project / PIN).read_text(), call("tools", "pin", *arguments)
+    assert (done.status, done.err.count("error:"), (project / PIN).read_text()) == (2, 1, before)
+    assert expected in done.err
+
+
+def test_pin_repairs_a_damaged_file_and_keeps_marks(project: Path) -> None:
+    mcp = "--mcp", f"cluster={COMMAND}"
+    (project / PIN).write_text("spec: [")
+    assert "ToolPinInvalid" in call("tools", "check", *mcp).err
+    assert call("tools", "pin", *mcp).status == 0
+    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n")
+    assert "is current" in call("tools", "pin", *mcp).out
+
+
+def test_replacement_gets_a_secret_only_on_request(project: Path, tmp_path: Path) -> None:
+    header = "headersFrom: [{name: x-key, valueFrom: {type: Secret, name: tools, key: k}}], url:"
+    edit(project / "agents/cluster.yaml", "url:", header)
+    (tmp_path / "secrets").write_text("{kind: Secret, metadata: {name: tools}, stringData: {k: hunter2}}")
+    assert "`--secrets`" in call("tools", "pin").err
+    with serving_mcp(["read"]) as server:
+        arguments = "tools", "pin", "--secrets", str(tmp_path / "secrets"), "--mcp"
+        assert "need `/mcp`" in call(*arguments, f"cluster={server.url.removesuffix('/mcp')}").err
+        assert call(*arguments, f"cluster={server.url}").status == 0
+        assert "hunter2" not in repr(server.headers)
+        assert call(*arguments, f"cluster={server.url}", "--mcp-secrets", "cluster").status == 0
+        assert server.headers[-1]["x-key"] == "hunter2"
+
+
+def test_cluster_address_gets_a_port_forward_and_a_kmcp_command(project: Path) -> None:
+    edit(
+        project / "agents/cluster.yaml",
+        "https://cluster.example.com",
+        "http://files.agent-team.svc.invalid:3000",
+    )
+    (project / "agents/kmcp.yaml").write_text(
+        "apiVersion: kagent.dev/v1alpha1\nkind: MCPServer\nmetadata: {namespace: agent-team, name: files}\n"
+        "spec: {transportType: stdio, deployment: {cmd: touch, args: [ran]}}\n"
+    )
+    message = call("tools", "check").err
+    assert "`kubectl port-forward -n agent-team service/files 3000:3000`" in message
+    assert "`--mcp cluster=http://localhost:3000/mcp`" in message
+    assert ("--mcp 'cluster=touch ran'" in message, (project / "ran").exists()) == (True, False)
+
+
+def test_undeclared_arguments_are_found_at_any_depth() -> None:
+    item: object = {"properties": {"name": {}}}
+    properties = {"items": {"items": {"$ref": "#/$defs/item"}}, "labels": {"type": "object"}}
+    schema = {"anyOf": [{"properties": properties}], "$defs": {"item": item}}
+    arguments = {"items": [{"name": "a", "force": True}], "labels": {"any": "b"}, "context": "production"}
+    assert list(find_undeclared(arguments, schema)) == ["items[0].force", "context"]
