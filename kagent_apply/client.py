@@ -172,6 +172,15 @@ class Client:
         request = api.DeleteAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id)
         return self._call(request, api.DeleteAgentInstanceResponse).agent_instance
 
+    def update(
+        self, namespace: str, instance_id: str, *, dry_run: bool = False
+    ) -> revisions_pb2.UpdateInstanceResponse:
+        """Move an instance to its agent's current revision, and return the digests before and after."""
+        request = revisions_pb2.UpdateInstanceRequest(
+            namespace=namespace, agent_instance_id=instance_id, dry_run=dry_run
+        )
+        return self._call(request, revisions_pb2.UpdateInstanceResponse)
+
     def list_instances(
         self,
         namespace: str = "",

@@ -21,6 +21,7 @@ from kagent_apply.cli.options import (
     namespace_option,
 )
 from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
+from kagent_apply.cli.updates import find_outdated
 from kagent_apply.errors import RequestError
 
 request_id_option = click.option(
@@ -137,6 +138,7 @@ def print_instance(options: ClientOptions, instance: AgentInstance) -> None:
 @click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
 @click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
+@click.option("--outdated", is_flag=True, help="List only those of an earlier revision or a removed agent.")
 @limit_option
 @client_options
 def list_instances(
@@ -145,6 +147,7 @@ def list_instances(
     all_namespaces: bool,
     labels: tuple[str, ...],
     all_creators: bool,
+    outdated: bool,
     limit: int,
 ) -> None:
     """List your instances, sorted by namespace and ID."""
@@ -152,9 +155,16 @@ def list_instances(
     selector = _parse_labels(labels)
     with options.connect() as client:
         response = client.list_instances(namespace, labels=selector, all_creators=all_creators, limit=limit)
+        notes = find_outdated(client, namespace, response.agent_instances)
+    if outdated:
+        kept = [it for it in response.agent_instances if it.id in notes]
+        response = type(response)(agent_instances=kept, page=response.page)
     instances, now = response.agent_instances, datetime.now(UTC)
     options.print_response(
-        response, partial(format_instances, instances, now, creators=all_creators, namespaces=not namespace)
+        response,
+        partial(
+            format_instances, instances, now, creators=all_creators, namespaces=not namespace, notes=notes
+        ),
     )
     empty_message = "no instances found" if all_creators else "you have no matching instances"
     options.print_list_notes(instances, response.page.next_page_token, empty_message)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
@@ -65,6 +66,10 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
         for instance in client.list_instances(namespace).agent_instances
         if matches_id(name, instance.id) or matches_agent(name, _agent_name(instance))
     ]
+    if not matches and len(name) >= _MIN_SHORT_ID and set(name.lower()) <= set("0123456789abcdef-"):
+        with suppress(RequestError):  # An operator may name another caller's instance, but only by ID.
+            everyones = client.list_instances(namespace, all_creators=True).agent_instances
+            matches = [instance for instance in everyones if matches_id(name, instance.id)]
     if not matches:
         scope = f" in namespace `{namespace}`" if namespace else ""
         raise RequestError(

@@ -6,7 +6,7 @@ Text from the server is untrusted, so control characters are replaced before the
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from textwrap import wrap
@@ -50,10 +50,14 @@ def format_instances(
     *,
     creators: bool,
     namespaces: bool = False,
+    notes: Mapping[str, str] | None = None,
 ) -> str:
-    """Format a table of instances, with optional CREATOR and NAMESPACE columns."""
+    """Format a table of instances, with optional CREATOR and NAMESPACE columns, and `notes` by ID."""
     headers = ["ID", "HARNESS", "AGENT", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
     rows = [_instance_row(instance, now, creators=creators) for instance in instances]
+    if notes:
+        headers.append("NOTE")
+        rows = [[*row, Cell(notes.get(it.id, ""), "yellow")] for it, row in zip(instances, rows, strict=True)]
     if namespaces:
         headers.insert(0, "NAMESPACE")
         rows = [[Cell(instance.namespace), *row] for instance, row in zip(instances, rows, strict=True)]

@@ -71,7 +71,7 @@ def command(config: Path | None, **flags: Any) -> None:
 
     \b
     SIGTERM, SIGINT   Finish running requests and exit.
-    SIGHUP            Poll Git, reload tokens, keys and policy, and reopen the audit log.
+    SIGHUP            Poll Git, reload tokens, keys, policy and Secrets, and reopen the audit log.
     """  # noqa: D301
     try:
         with capture_signals() as signals:

@@ -142,6 +142,14 @@ class Operations:
         """
         return self._change(Operation.UPDATE, creator, name, timeout)
 
+    def plan_update(self, instance: Instance) -> PreparedRevision:
+        """Return the revision that `update` would move an instance to, or raise the reason why it cannot."""
+        with convert_errors():
+            revision = self._check_revision(self._revisions.serving(instance.agent))
+            if revision.revision != instance.revision:
+                check_update(self.executor, instance, revision)
+            return revision
+
     def start(self) -> None:
         """Start the threads that renew leases and resume operations that no replica is executing."""
         self._loops.start()
@@ -215,13 +223,9 @@ class Operations:
         return await_claim(self.executor, instance_name(instance), run, waiter)
 
     def _claim_update(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
-        revision, name = (
-            self._check_revision(self._revisions.serving(instance.agent)),
-            instance_name(instance),
-        )
+        revision, name = self.plan_update(instance), instance_name(instance)
         if revision.revision == instance.revision:
             return instance
-        check_update(self.executor, instance, revision)
         run = self.executor.claim(name, begin_update(self.executor, instance, status, revision), revision)
         return await_claim(self.executor, name, run, waiter)
 

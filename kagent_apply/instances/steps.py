@@ -17,6 +17,7 @@ from kagent_apply.backends.substrate.driver import (
     Actor,
     ActorDriver,
     ActorName,
+    ActorOwner,
     ActorState,
     ActorUpdater,
     ActorWaker,
@@ -410,7 +411,11 @@ def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
 
 
 def _get_actor(context: StepContext, member: Member) -> Actor | None:
-    name = _actor_name(context, member)
+    name, driver = _actor_name(context, member), context.driver
+    is_foreign = member.uid and isinstance(driver, ActorOwner) and not driver.owns(member.uid)
+    if is_foreign and context.instance.status.operation is not Operation.DELETE:
+        message = "the instance's actors are in the state directory of another server"
+        raise DriverRejectedError(message, "use that server, or delete the instance if its directory is lost")
     actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
     return None if actor is None else _check_identity(context, member, actor)
 

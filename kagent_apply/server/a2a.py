@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 from contextlib import aclosing
@@ -13,6 +14,8 @@ from a2a.utils.task import apply_history_length
 from google.protobuf.message_factory import GetMessageClass
 
 from kagent_apply.conversations.conversations import Conversations
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.a2a_access import ConversationAccess
@@ -40,6 +43,8 @@ _A2A_REASONS: Final[dict[str, str]] = {
     Reason.STORE_FAILED: "INTERNAL_ERROR",
     Reason.INTERNAL: "INTERNAL_ERROR",
 }
+
+_UPDATE_SECONDS: Final = 120.0
 
 _NO_PUSH: Final = RpcFailure(
     "FAILED_PRECONDITION",
@@ -164,6 +169,8 @@ class A2AHandlers:
         instance = await self._authorize(call, request.tenant, SharedAction.SEND)
         if request.message.task_id and call.caller:  # The transcript shows who approved a call.
             request.message.metadata[SENDER_KEY] = call.caller.subject
+        if call.dependencies.update_before_turn and not request.message.task_id:
+            instance = await asyncio.to_thread(_update, call, instance)
         return instance, await self.conversations.send(instance, request.message)
 
     async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
@@ -172,6 +179,21 @@ class A2AHandlers:
         ):
             raise RpcError(_WRONG_VERSION)
         return await self.access.authorize(call, tenant, action)
+
+
+def _update(call: RpcContext, instance: Instance) -> Instance:
+    """Move an instance to its agent's current revision, or raise the reason why the turn is refused."""
+    operations = call.dependencies.operations
+    try:
+        if operations.plan_update(instance).revision == instance.revision:
+            return instance
+        return operations.update(
+            instance.creator, instance_name(instance), min(call.timeout(), _UPDATE_SECONDS)
+        )
+    except OperationError as error:
+        if error.reason is not Reason.TASK_IN_PROGRESS:
+            raise
+        return instance  # The message either repeats the open task's or is rejected.
 
 
 async def _reject_push(_request: Any, _call: RpcContext) -> None:

@@ -25,6 +25,9 @@ SHARE_HEADER: Final = "x-share-token"
 _SHARE_POLL_SECONDS: Final = 1.0
 """How often to check the store, during a request, for whether another replica revoked the share it uses."""
 
+_RECHECK_SECONDS: Final = 10.0
+"""How often a running request's credentials and permission are checked again."""
+
 _INVALID_SHARE: Final = RpcFailure(
     "PERMISSION_DENIED",
     Reason.SHARE_NOT_FOUND,
@@ -67,6 +70,7 @@ class ConversationAccess:
             raise instance_not_found()
         if not tokens and instance.creator != caller.subject:
             raise instance_not_found()
+        call.resources.callback(asyncio.create_task(_recheck(call)).cancel)
         return instance
 
     def on_revoked(self, share_id: str) -> None:
@@ -108,6 +112,16 @@ class ConversationAccess:
         if share_id in self._shared:
             for call in self._shared[share_id][1]:
                 call.interrupt(error)
+
+
+async def _recheck(call: RpcContext) -> None:
+    """End a request, such as a stream, once its token has expired or its permission was withdrawn."""
+    try:
+        while True:
+            await asyncio.sleep(_RECHECK_SECONDS)
+            await asyncio.to_thread(call.check_again)
+    except Exception as error:
+        call.interrupt(error)
 
 
 def _route(incoming: Incoming, tenant: str) -> InstanceName:

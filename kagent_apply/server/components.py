@@ -27,12 +27,14 @@ from kagent_apply.backends.local.secrets import Secrets, read_secrets
 from kagent_apply.backends.substrate import v1, v1alpha1
 from kagent_apply.backends.substrate.driver import ActorDriver, DriverLookup, Route
 from kagent_apply.backends.substrate.transport import ClientTLS, GrpcTransport, Transport
+from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.conversations.tools import tools_app
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.instances.checkpoints import Checkpoints
+from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.loop import run_on_loop
@@ -55,7 +57,13 @@ from kagent_apply.server.telemetry.instrumentation import (
     measure_rpc,
     trace_methods,
 )
-from kagent_apply.server.telemetry.metrics import AuditMetrics, InstanceMetrics, Metrics, PairMetrics
+from kagent_apply.server.telemetry.metrics import (
+    AuditMetrics,
+    InstanceMetrics,
+    Metrics,
+    OutdatedMetrics,
+    PairMetrics,
+)
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
 from kagent_apply.server.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_apply.server.tls import ServerTls
@@ -71,7 +79,7 @@ from kagent_render.common.net import Deadline
 if TYPE_CHECKING:
     from kagent_apply.controller.run import Controller
 
-    _Worker = Checkpoints | Controller
+    _Worker = Checkpoints | Controller | IdleDeleter
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -88,7 +96,7 @@ class Components:
 
     Attributes:
         start: Starts the background threads.
-        reload: Reloads access control and triggers a Git poll.
+        reload: Reloads access control and Secrets, and triggers a poll.
         drain: Stops background work within a timeout in seconds. Returns whether all operations finished.
     """
 
@@ -166,10 +174,13 @@ def _build_components(
     checkpoints = Checkpoints(operations, instrument_store(checkpoint_store, metrics, NoOpTracer()))
 
     metrics.registry.register(InstanceMetrics(store.counts))
+    metrics.registry.register(OutdatedMetrics(store.count_revisions, revisions))
     metrics.registry.register(PairMetrics(revisions))
     metrics.registry.register(AuditMetrics(lambda: access.audit.lost if access.audit else 0))
 
     workers: list[_Worker] = [checkpoints]
+    if settings.delete_idle_after:
+        workers.append(IdleDeleter(operations, settings.delete_idle_after))
     cluster_checks = []
     if controller is not None:
         workers.append(controller)
@@ -206,6 +217,7 @@ def _build_components(
     def reload() -> None:
         access.reload()
         index.request_refresh()
+        _reload_secrets(settings, driver)
 
     dependencies = Dependencies(
         store,
@@ -216,10 +228,17 @@ def _build_components(
         observe=partial(_record_rpc, access.audit, reporter),
         conversations=conversations,
         checkpoints=checkpoints,
+        update_before_turn=settings.on_new_revision == "update",
         admit=access.limits.admit,
         measure=partial(measure_rpc, metrics, tracer),
     )
     return Components(dependencies, start, reload, partial(_drain, operations, workers))
+
+
+def _reload_secrets(settings: Settings, driver: ActorDriver) -> None:
+    if settings.secrets and isinstance(driver, LocalDriver):
+        with FailureLog("cannot reload `--secrets`; keeping the previous values"):
+            driver.set_secrets(read_secrets(settings.secrets))
 
 
 def _bind_tools_listener(settings: Settings) -> HttpListener:

@@ -175,6 +175,7 @@ class Dispatcher:
                     namespace=call.namespace,
                     name=call.name,
                     request_id=call.request_id,
+                    owner=call.owner,
                     incident=failure.incident if failure else "",
                     cause=failure.cause if failure else "",
                 )

@@ -88,12 +88,10 @@ class InstanceHandlers:
         return api.CreateAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def get(self, request: api.GetAgentInstanceRequest, call: RpcContext) -> api.GetAgentInstanceResponse:
-        """Return one of the caller's instances."""
+        """Return an instance."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
-        caller = call.authorize(Verb.GET, name.namespace, name.id)
-        return api.GetAgentInstanceResponse(
-            agent_instance=instance_message(self._get_owned(name, caller.subject))
-        )
+        creator = call.authorize_instance(Verb.GET, name)
+        return api.GetAgentInstanceResponse(agent_instance=instance_message(self._get_owned(name, creator)))
 
     def list(
         self, request: api.ListAgentInstancesRequest, call: RpcContext
@@ -124,8 +122,8 @@ class InstanceHandlers:
     ) -> api.SuspendAgentInstanceResponse:
         """Suspend an instance."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
-        caller = call.authorize(Verb.UPDATE, name.namespace, name.id)
-        instance = self.dependencies.operations.suspend(caller.subject, name, call.timeout())
+        creator = call.authorize_instance(Verb.UPDATE, name)
+        instance = self.dependencies.operations.suspend(creator, name, call.timeout())
         return api.SuspendAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def resume(
@@ -142,8 +140,8 @@ class InstanceHandlers:
     ) -> api.DeleteAgentInstanceResponse:
         """Delete an instance."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
-        caller = call.authorize(Verb.DELETE, name.namespace, name.id)
-        instance = self.dependencies.operations.delete(caller.subject, name, call.timeout())
+        creator = call.authorize_instance(Verb.DELETE, name)
+        instance = self.dependencies.operations.delete(creator, name, call.timeout())
         return api.DeleteAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def create_share(

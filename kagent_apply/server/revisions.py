@@ -11,14 +11,17 @@ from typing import Final
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
 from kagent_apply.api.v1alpha1.common_pb2 import PageRequest, PageResponse
 from kagent_apply.model.errors import FieldViolation
+from kagent_apply.model.instance import State
 from kagent_apply.model.requests import (
     DEFAULT_PAGE_SIZE,
     INVALID_PAGE_TOKEN,
+    parse_instance_name,
     validate_namespace,
     validate_page,
 )
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.server.auth.model import Verb
+from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 
 PairKey = tuple[str, ...]
@@ -30,7 +33,7 @@ _MAX_TOKEN_CHARS: Final = 1_024
 
 @dataclass(frozen=True, slots=True)
 class RevisionHandlers:
-    """Implements the RPCs that list revisions and ActorTemplates in use."""
+    """Implements the RPCs that list revisions and move instances to them."""
 
     dependencies: Dependencies
 
@@ -40,6 +43,7 @@ class RevisionHandlers:
             unary_method(api.ListRevisionsRequest, self.list),
             unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
             unary_method(api.ListNamespacesRequest, self.namespaces),
+            unary_method(api.UpdateInstanceRequest, self.update, waits=True),
         )
 
     def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
@@ -81,6 +85,20 @@ class RevisionHandlers:
         call.authenticate_for(Verb.LIST)
         names = sorted(self.dependencies.store.actor_templates())
         return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
+
+    def update(self, request: api.UpdateInstanceRequest, call: RpcContext) -> api.UpdateInstanceResponse:
+        """Move an instance to its agent's current revision, or only check that it can be moved."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        creator, operations = call.authorize_instance(Verb.UPDATE, name), self.dependencies.operations
+        before = self.dependencies.store.instance(name)
+        if before is None or before.creator != creator or before.status.state is State.DELETED:
+            raise instance_not_found()
+        after = (
+            operations.plan_update(before)
+            if request.dry_run
+            else operations.update(creator, name, call.timeout())
+        )
+        return api.UpdateInstanceResponse(previous_revision=before.revision, revision=after.revision)
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
         """Return whether to show Git errors to a caller whose request matched no pairs.

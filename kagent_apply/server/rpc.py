@@ -23,7 +23,7 @@ from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import RandomBytes
+from kagent_apply.model.instance import InstanceName, RandomBytes
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.auth.authn import read_credentials
@@ -78,6 +78,7 @@ class Dependencies:
     observe: Observe
     conversations: Conversations
     checkpoints: Checkpoints
+    update_before_turn: bool = False
     admit: Admit = _admit_all
     measure: Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]] = _measure_nothing
     now: Callable[[], datetime] = _now
@@ -135,6 +136,7 @@ class RpcContext:
     namespace: str = ""
     name: str = ""
     request_id: str = ""
+    owner: str = ""
 
     def timeout(self) -> float:
         """Return the seconds until the deadline, or raise `RpcError` if it has passed."""
@@ -150,6 +152,21 @@ class RpcContext:
         if not self.dependencies.authorizer.allows(caller, verb, namespace, name):
             raise permission_denied(verb, namespace)
         return caller
+
+    def authorize_instance(self, verb: Verb, name: InstanceName) -> str:
+        """Authorize a lifecycle request, and return the creator whose instance it may affect.
+
+        That is the caller, unless the caller has `all-creators` and the instance is someone else's.
+        """
+        subject = self.authorize(verb, name.namespace, name.id).subject
+        found = self.dependencies.store.instance(name)
+        if (
+            found is not None
+            and found.creator != subject
+            and self.is_allowed(Verb.ALL_CREATORS, name.namespace)
+        ):
+            self.owner = found.creator
+        return self.owner or subject
 
     def authenticate_for(self, verb: Verb) -> Caller:
         """Authenticate the caller of a request that spans namespaces, without checking the access policy.
@@ -172,6 +189,12 @@ class RpcContext:
     async def authenticate_async(self) -> Caller:
         """Authenticate the client in a worker thread, because waiting for OIDC signing keys can block."""
         return self.caller or self._admit(await asyncio.to_thread(self._identify))
+
+    def check_again(self) -> None:
+        """Raise an error if the credentials or the policy no longer allow what `authorize` allowed."""
+        assert self.verb is not None
+        if not self.dependencies.authorizer.allows(self._identify(), self.verb, self.namespace, self.name):
+            raise permission_denied(self.verb, self.namespace)
 
     def interrupt(self, error: Exception) -> None:
         """Cancel a running async handler and fail its RPC with `error`. Must be called on the event loop."""

@@ -68,6 +68,11 @@ def _validate_base_url(text: str) -> str:
     return text
 
 
+def _parse_duration(value: Any) -> Any:
+    match = re.fullmatch(r"(\d{1,6})([smhd])", value) if isinstance(value, str) else None
+    return int(match[1]) * {"s": 1, "m": 60, "h": 3_600, "d": 86_400}[match[2]] if match else value
+
+
 def _split_commas(value: Any) -> Any:
     return [part.strip() for part in value.split(",") if part.strip()] if isinstance(value, str) else value
 
@@ -76,6 +81,7 @@ def _validate_optional_listen(text: str) -> str:
     return _validate_listen(text) if text else text
 
 
+Duration = Annotated[float, Field(ge=1, le=1e9, allow_inf_nan=False), BeforeValidator(_parse_duration)]
 Listen = Annotated[str, AfterValidator(_validate_listen)]
 OptionalListen = Annotated[str, AfterValidator(_validate_optional_listen)]
 Strings = Annotated[tuple[str, ...], BeforeValidator(_split_commas)]
@@ -178,6 +184,12 @@ class Settings(BaseModel):
         None, "FILE", "YAML file that maps images to local commands. Local backend only."
     )
     echo: bool = _setting(False, "", "Replace every agent with one that echoes messages. Local backend only.")
+    on_new_revision: Literal["keep", "update"] = _setting(
+        "keep", "keep|update", "`update` moves an instance to the current revision before its next turn."
+    )
+    delete_idle_after: Duration | None = _setting(
+        None, "DURATION", "Delete instances that have not been used for this long, such as `12h` or `30d`."
+    )
     idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] = _setting(
         900.0, "SECONDS", "Suspend an actor after this long without a task; 0 disables. A message wakes it."
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from functools import cache
 from typing import Any, Final
 
@@ -228,6 +229,29 @@ def list_orphaned(connection: Connection, limit: int) -> Sequence[InstanceName]:
 def count_states(connection: Connection) -> Mapping[State, int]:
     """Count instances by state, excluding deleted ones."""
     return {State(state): count for state, count in connection.execute(_COUNTS)}
+
+
+def count_revisions(connection: Connection) -> Mapping[tuple[AgentName, str], int]:
+    """Count instances by agent and revision, excluding deleted ones."""
+    columns = INSTANCE.c.namespace, INSTANCE.c.harness, INSTANCE.c.agent_template, INSTANCE.c.revision
+    query = select(*columns, func.count()).where(INSTANCE.c.revision_key.is_not(None)).group_by(*columns)
+    return {(AgentName(*row[:3]), row[3]): row[4] for row in connection.execute(query)}
+
+
+def find_idle(connection: Connection, since: datetime, after: str) -> tuple[str, InstanceName] | None:
+    """Return the creator and name of the first instance, with an ID above `after`, that is idle since then.
+
+    It has had no operation and no change to a task since that time, and no task is running.
+    """
+    is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
+    is_used = exists().where(
+        TASK.c.instance == INSTANCE.c.id, is_running | (TASK.c.status_micros > int(since.timestamp() * 1e6))
+    )
+    query = select(INSTANCE.c.creator, INSTANCE.c.namespace, INSTANCE.c.id).where(
+        INSTANCE.c.revision_key.is_not(None), INSTANCE.c.id > after, INSTANCE.c.updated_at < since, ~is_used
+    )
+    row = connection.execute(query.order_by(INSTANCE.c.id).limit(1)).first()
+    return None if row is None else (row[0], InstanceName(row[1], row[2]))
 
 
 def _next_version(before: Instance, after: Instance, lease_request: LeaseRequest | None) -> Instance:

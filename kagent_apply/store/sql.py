@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -185,6 +186,14 @@ class SqlStore:
     def counts(self) -> Mapping[State, int]:
         """Count instances by state for metrics, excluding deleted ones."""
         return self.database.read(queries.count_states)
+
+    def count_revisions(self) -> Mapping[tuple[AgentName, str], int]:
+        """Count instances by agent and revision digest, excluding deleted ones."""
+        return self.database.read(queries.count_revisions)
+
+    def find_idle(self, since: datetime, after: str = "") -> tuple[str, InstanceName] | None:
+        """Return the creator and name of the next instance, in ID order, that is unused since then."""
+        return self.database.read(lambda connection: queries.find_idle(connection, since, after))
 
     def ping(self) -> None:
         """Check that the database responds."""

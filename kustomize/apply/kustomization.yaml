@@ -1,5 +1,5 @@
 # Deploys kagent-apply. Add this directory to `resources` in your kustomization, then set the image and
-# replace settings.yaml. See docs/guides/operating.md.
+# replace settings.yaml and policy.yaml. See docs/guides/operating.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kagent
@@ -20,6 +20,7 @@ configMapGenerator:
 - name: kagent-apply
   files:
   - settings.yaml
+  - policy.yaml
 images:
 - name: kagent-apply
   newName: registry.example.com/kagent-apply

@@ -17,5 +17,6 @@ substrate-ca: /etc/kagent-apply/substrate/ca.crt
 substrate-cert: /etc/kagent-apply/substrate/client.pem
 oidc-issuer: https://issuer.example.com
 oidc-audiences: kagent-apply
+policy: /etc/kagent-apply/settings/policy.yaml
 drain: 25
 log-format: json

@@ -70,7 +70,8 @@ def test_large_actor_template_requests_server_side_apply(team: Path, protect: st
     edit(team / "kagent-render.yaml", "protect: true", f"protect: {protect}")
     edit(team / "lead.yaml", "You lead.", '<td>"1"</td>' * 8000)
     assert run("render", cwd=team).status == 0
-    [large] = [data for data in tree(team / "rendered").values() if b"ServerSideApply=true" in data]
+    large, lock = [data for data in tree(team / "rendered").values() if b"ServerSideApply=true" in data]
+    assert b"kind: PreparedRevision" in lock
     assert b"<td>" in large
     assert (b"Prune=false" in large) == (protect == "true")
 

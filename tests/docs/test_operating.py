@@ -65,14 +65,15 @@ def test_secrets_table() -> None:
 def test_kustomization_example(tmp_path: Path) -> None:
     (block,) = code_blocks(_SECTIONS["Install"], "yaml")
     climb = Path(*[".."] * (len(tmp_path.resolve().parts) - 1))
-    base = (climb / _BASE.resolve().relative_to("/")).as_posix()
-    text = re.sub(r"^- https://.*kustomize/apply.*$", f"- {base}", block.text, flags=re.MULTILINE)
+    base = (climb / _BASE.parent.resolve().relative_to("/")).as_posix()
+    text = re.sub(r"^- https://.*//kustomize(/.*)\?ref=.*$", rf"- {base}\1", block.text, flags=re.MULTILINE)
     (tmp_path / "kustomization.yaml").write_text(text.replace("DIGEST", "1" * 64))
     (tmp_path / "settings.yaml").write_text("ref: production\n")
     objects = {item["kind"]: item for item in build(tmp_path)}
     (container,) = objects["Deployment"]["spec"]["template"]["spec"]["containers"]
     assert container["image"] == f"registry.example.com/agents/kagent-apply@sha256:{'1' * 64}"
-    assert objects["ConfigMap"]["data"] == {"settings.yaml": "ref: production\n"}
+    assert objects["ConfigMap"]["data"]["settings.yaml"] == "ref: production\n"
+    assert yaml.safe_load(objects["ConfigMap"]["data"]["policy.yaml"])["spec"] == {"rules": []}
     volumes = objects["Deployment"]["spec"]["template"]["spec"]["volumes"]
     assert {"name": "settings", "configMap": {"name": objects["ConfigMap"]["metadata"]["name"]}} in volumes
 

@@ -151,6 +151,14 @@ class LocalDriver:
                 _check_engine(member)
             self._container(revision.agent.namespace, member)
 
+    def owns(self, uid: str) -> bool:
+        """Return whether an actor with this UID was created in this server's state directory."""
+        return uid.startswith(self._directories.id)
+
+    def set_secrets(self, secrets: Secrets) -> None:
+        """Replace the Secrets for the actors that start from now on."""
+        self._options = replace(self._options, secrets=secrets)
+
     def uses_runtime(self, member: PreparedMember) -> bool:
         """Return whether kagent-runtime runs in place of the member's container image."""
         return self._runner.uses_runtime(read_container(member.manifest))

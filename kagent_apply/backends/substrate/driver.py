@@ -175,5 +175,14 @@ class ActorUpdater(Protocol):
         ...
 
 
+@runtime_checkable
+class ActorOwner(Protocol):
+    """A driver whose actors other servers cannot see, even if they share its store."""
+
+    def owns(self, uid: str) -> bool:
+        """Return whether this driver created the actor with that UID."""
+        ...
+
+
 DriverLookup = Callable[[str], ActorDriver]
 """Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""

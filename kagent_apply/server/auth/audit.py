@@ -34,6 +34,7 @@ class RpcRecord:
         status: The name of the gRPC status code.
         verb: The permission that was checked, such as `create`.
         name: The instance, share or agent that the request refers to.
+        owner: The creator of the instance, if an operator acted on someone else's.
         incident: For an internal error, an ID that appears in both the response and the server log.
         cause: For an internal error, the exception's type, location and redacted message.
     """
@@ -50,6 +51,7 @@ class RpcRecord:
     request_id: str = ""
     incident: str = ""
     cause: str = ""
+    owner: str = ""
 
 
 def request_digest(request_id: str) -> str:
@@ -73,6 +75,7 @@ def encode_record(record: RpcRecord) -> bytes:
             "status": record.status,
             "duration": round(record.seconds, 6),
             "peer": record.peer,
+            **({"owner": record.owner} if record.owner else {}),
         }
     )
 

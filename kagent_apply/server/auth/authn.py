@@ -80,12 +80,24 @@ def _parse_bearer(value: str | bytes) -> str:
 
 
 def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertificate | None:
-    if not _decode_property(auth_context, "x509_pem_cert"):
+    pems = list(auth_context.get("x509_pem_cert", ()))
+    if not pems:
         return None
-    names = _decode_property(auth_context, "x509_common_name")
+    # gRPC's own property has only the first common name, up to its first NUL, so read the certificate.
+    names = _read_common_names(pems[0]) if pems[0] else _decode_property(auth_context, "x509_common_name")
     return PeerCertificate(
         names[0] if len(names) == 1 else "", tuple(_decode_property(auth_context, "peer_uri"))
     )
+
+
+def _read_common_names(pem: bytes) -> list[str]:
+    from cryptography import x509  # slow to import
+
+    try:
+        subject = x509.load_pem_x509_certificate(pem).subject
+    except ValueError:
+        return []
+    return [str(name.value) for name in subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
 
 
 def _decode_property(auth_context: Mapping[str, Iterable[bytes]], key: str) -> list[str]:

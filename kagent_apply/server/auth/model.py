@@ -31,7 +31,7 @@ class Verb(StrEnum):
     SHARE = "share"
     """Create, list and revoke shares."""
     ALL_CREATORS = "all-creators"
-    """List other callers' instances. Also requires `list`."""
+    """List, get, suspend, update and delete other callers' instances. Also requires the action's own verb."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ ANY: Final = "*"
 """The wildcard that matches any subject, group or namespace."""
 
 WILDCARD_VERBS: Final = frozenset(Verb) - {Verb.ALL_CREATORS}
-"""The verbs that `*` grants: all except `all-creators`, which lists other callers' instances."""
+"""The verbs that `*` grants: all except `all-creators`, which covers other callers' instances."""
 
 _VERBS: Final = ", ".join(f"`{verb}`" for verb in Verb)
 

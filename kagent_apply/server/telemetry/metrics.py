@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar
 
 from prometheus_client import (
     CollectorRegistry,
@@ -204,31 +204,33 @@ class Metrics:
         return Histogram(name, description, labels, PREFIX, buckets=buckets, registry=self.registry)
 
 
-class InstanceMetrics(Collector):
-    """Collects instance counts from the store. All replicas report the same totals."""
+_Key = TypeVar("_Key")
+
+
+class _StoreMetrics(Collector, Generic[_Key]):
+    """Base class for gauges that come from one query to the store. All replicas report the same totals."""
 
     def __init__(
-        self, count: Callable[[], Mapping[State, int]], clock: Callable[[], float] = time.monotonic
+        self, count: Callable[[], Mapping[_Key, int]], clock: Callable[[], float] = time.monotonic
     ) -> None:
         self._count = count
         self._clock = clock
         self._lock = threading.Lock()
-        self._query: Future[Mapping[State, int]] | None = None
+        self._query: Future[Mapping[_Key, int]] | None = None
         self._queried_at = 0.0
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the number of instances in each state, or nothing if the store does not respond."""
+        """Yield the gauge, or nothing if the store does not respond."""
         try:
             counts = self._start_query().result(_COUNT_TIMEOUT_SECONDS)
         except Exception:  # Store failures are already reported by `store_errors` and `/readyz`.
             return
-        description = "Instances in the store by state, excluding deleted ones."
-        family = GaugeMetricFamily(f"{PREFIX}_instances", description, labels=["state"])
-        for state in _INSTANCE_STATES:
-            family.add_metric([state.name], counts.get(state, 0))
-        yield family
+        yield self._describe(counts)
 
-    def _start_query(self) -> Future[Mapping[State, int]]:
+    def _describe(self, counts: Mapping[_Key, int]) -> Metric:
+        raise NotImplementedError
+
+    def _start_query(self) -> Future[Mapping[_Key, int]]:
         """Return a future for the store's instance counts, reusing a recent or still running query."""
         with self._lock:
             now = self._clock()
@@ -240,11 +242,46 @@ class InstanceMetrics(Collector):
                 thread.start()
             return self._query
 
-    def _run_query(self, future: Future[Mapping[State, int]]) -> None:
+    def _run_query(self, future: Future[Mapping[_Key, int]]) -> None:
         try:
             future.set_result(self._count())
         except Exception as error:
             future.set_exception(error)
+
+
+class InstanceMetrics(_StoreMetrics[State]):
+    """Reports the number of instances in each state."""
+
+    def _describe(self, counts: Mapping[State, int]) -> Metric:
+        description = "Instances in the store by state, excluding deleted ones."
+        family = GaugeMetricFamily(f"{PREFIX}_instances", description, labels=["state"])
+        for state in _INSTANCE_STATES:
+            family.add_metric([state.name], counts.get(state, 0))
+        return family
+
+
+class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
+    """Reports the instances that run an earlier revision, or whose agent was removed."""
+
+    def __init__(
+        self, count: Callable[[], Mapping[tuple[AgentName, str], int]], revisions: Revisions
+    ) -> None:
+        super().__init__(count)
+        self._revisions = revisions
+
+    def _describe(self, counts: Mapping[tuple[AgentName, str], int]) -> Metric:
+        serving = {pair.agent: pair.serving for pair in self._revisions.pairs()}
+        totals = {"outdated": 0, "removed": 0}
+        for (agent, revision), count in counts.items():
+            if agent not in serving and not self._revisions.problem():
+                totals["removed"] += count
+            elif serving.get(agent, "") not in ("", revision):
+                totals["outdated"] += count
+        description = "Instances that do not run their agent's current revision."
+        family = GaugeMetricFamily(f"{PREFIX}_outdated_instances", description, labels=["reason"])
+        for reason, total in totals.items():
+            family.add_metric([reason], total)
+        return family
 
 
 @dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.

@@ -14,6 +14,8 @@ FIELDS = {
     "ListActorTemplatesInUseResponse": "actor_templates=1",
     "ListNamespacesRequest": "",
     "ListNamespacesResponse": "namespaces=1",
+    "UpdateInstanceRequest": "namespace=1 agent_instance_id=2 dry_run=3",
+    "UpdateInstanceResponse": "previous_revision=1 revision=2",
 }
 
 
@@ -31,4 +33,5 @@ def test_service_methods() -> None:
         "ListRevisions",
         "ListActorTemplatesInUse",
         "ListNamespaces",
+        "UpdateInstance",
     ]

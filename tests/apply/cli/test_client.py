@@ -34,6 +34,7 @@ def store_instances(fakes: Fakes, *kept: Any) -> None:
 
 def test_list_prints_table(fakes: Fakes) -> None:
     store_instances(fakes, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
+    fakes.revisions.listed = [PairStatus(instance().agent, instance().revision, "", "")]
     assert call("list", *IN).out == (
         "ID                                    HARNESS         AGENT   REVISION      STATE   AGE\n"
         "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   3h\n"

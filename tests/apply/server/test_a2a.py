@@ -288,6 +288,18 @@ def test_revoking_a_share_ends_its_streams(
     assert list(other_stream)[-1]["statusUpdate"]["status"]["state"] == "TASK_STATE_CANCELED"
 
 
+def test_stream_ends_when_its_permission_is_withdrawn(
+    agent: Agent, binding: str, held: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(a2a_access, "_RECHECK_SECONDS", 0.02)
+    stream = agent.caller(binding).stream("SubscribeToTask", id=held)
+    assert next(stream)["task"]["id"] == held
+    with monkeypatch.context() as patch:
+        patch.setattr(type(agent.server._components.dependencies.authorizer), "allows", lambda *_: False)
+        with pytest.raises(RejectedError, match="NOT_ALLOWED"):
+            list(stream)
+
+
 def test_stream_limit_rejects_new_streams_until_a_client_leaves(
     agent: Agent, binding: str, held: str
 ) -> None:

@@ -37,6 +37,7 @@ VALID: dict[str, dict[str, Any]] = {
     "ListRevisions": {"namespace": "payments"},
     "ListActorTemplatesInUse": {"namespace": "payments"},
     "ListNamespaces": {},
+    "UpdateInstance": NAME,
 }
 INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("CreateAgentInstance", {}, ["namespace", "harness", "agent_template", "request_id"]),
@@ -100,6 +101,7 @@ PERMISSIONS = {
     "CreateAgentInstanceShare": ("share", f"{uuid(1)}/shares"),
     "ListAgentInstanceShares": ("share", f"{uuid(1)}/shares"),
     "RevokeAgentInstanceShare": ("share", f"shares/{uuid(1)}"),
+    "UpdateInstance": ("update", uuid(1)),
     "ListRevisions": ("list", ""),
     "ListActorTemplatesInUse": ("list", ""),
 }
@@ -149,6 +151,7 @@ def test_missing_deleted_and_unowned_instances_look_alike(
     fakes: Fakes, client: Client, name: str, kept: Any
 ) -> None:
     fakes.store.rows = {kept.id: kept} if kept else {}
+    fakes.policy.forbidden = {"all-creators"}
     reply = client.call(name, **VALID[name])
     assert reply.code == "NOT_FOUND"
     assert reply.text == instance_not_found().failure.text

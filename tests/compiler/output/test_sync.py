@@ -269,8 +269,7 @@ def test_removal_order() -> None:
     write_plan(EMPTY, output)
     assert output.files == {}
     gone = [path.rpartition("/")[2] for path in output.removed]
-    assert gone[:3] == ["revision.lock.yaml"] * 3
-    assert gone[3] == "kustomization.yaml"
+    assert gone[:9] == ["kustomization.yaml"] * 6 + ["revision.lock.yaml"] * 3
     assert gone[-1] == ".gitattributes"
 
 

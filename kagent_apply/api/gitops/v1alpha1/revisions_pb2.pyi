@@ -64,3 +64,21 @@ class ListNamespacesResponse(_message.Message):
     NAMESPACES_FIELD_NUMBER: _ClassVar[int]
     namespaces: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, namespaces: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class UpdateInstanceRequest(_message.Message):
+    __slots__ = ("namespace", "agent_instance_id", "dry_run")
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    namespace: str
+    agent_instance_id: str
+    dry_run: bool
+    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+
+class UpdateInstanceResponse(_message.Message):
+    __slots__ = ("previous_revision", "revision")
+    PREVIOUS_REVISION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    previous_revision: str
+    revision: str
+    def __init__(self, previous_revision: _Optional[str] = ..., revision: _Optional[str] = ...) -> None: ...

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import trustme
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.server.auth.authn import (
@@ -176,10 +177,13 @@ def test_rejects_malformed_authorization_header(values: list[str | bytes]) -> No
 def test_ignores_names_without_verified_certificate() -> None:
     named = {"x509_common_name": [b"alice"], "peer_uri": [b"spiffe://corp/alice"]}
     assert read_credentials([], named, LOCAL_PEER).certificate is None
-    verified = {**named, "x509_pem_cert": [b"-----BEGIN CERTIFICATE-----"]}
-    assert read_credentials([], verified, LOCAL_PEER).certificate == PeerCertificate(
-        "alice", ("spiffe://corp/alice",)
-    )
+
+
+@pytest.mark.parametrize("name", ["alice", "alice\0.mallory"])
+def test_common_name_comes_from_the_certificate(name: str) -> None:
+    pem = trustme.CA().issue_cert("localhost", common_name=name).cert_chain_pems[0].bytes()
+    context = {"x509_common_name": [b"alice"], "x509_pem_cert": [pem]}  # gRPC cuts the name at a NUL.
+    assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate(name, ())
 
 
 def _sha256(token: str) -> str:

@@ -15,6 +15,7 @@ from kagent_apply.server.telemetry.metrics import (
     MAX_PAIR_SERIES,
     AuditMetrics,
     InstanceMetrics,
+    OutdatedMetrics,
     PairMetrics,
 )
 from kagent_apply.store.interface import StoreError
@@ -154,7 +155,12 @@ def test_registries_are_independent() -> None:
 
 def test_guide_lists_every_metric() -> None:
     metrics = new_metrics()
-    for collector in (PairMetrics(Index()), AuditMetrics(lambda: 0), InstanceMetrics(dict)):
+    for collector in (
+        PairMetrics(Index()),
+        AuditMetrics(lambda: 0),
+        InstanceMetrics(dict),
+        OutdatedMetrics(dict, Index()),
+    ):
         metrics.registry.register(collector)
     exposed = {
         (f"{family.name}_total" if family.type == "counter" else family.name, family.type)

@@ -1,0 +1,53 @@
+"""Delete instances that have not been used for a long time."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from kagent_apply.background import FailureLog
+from kagent_apply.instances.service import Operations
+
+_LOGGER: Final = logging.getLogger(__name__)
+_FAILURES: Final = FailureLog("cannot delete an idle instance")
+_SCAN_SECONDS: Final = 60.0
+_DELETE_SECONDS: Final = 60.0
+
+
+class IdleDeleter:
+    """Deletes the instances that have had no message or operation for `seconds`. Checkpoints remain."""
+
+    def __init__(self, operations: Operations, seconds: float) -> None:
+        self._operations = operations
+        self._seconds = seconds
+        self._stopped = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="expiry", daemon=True)
+
+    def start(self) -> None:
+        """Start the thread that calls `delete_idle` periodically."""
+        self._thread.start()
+
+    def close(self, timeout: float) -> None:
+        """Stop the thread, waiting up to `timeout` seconds for a deletion in progress."""
+        self._stopped.set()
+        if self._thread.is_alive():
+            self._thread.join(timeout)
+
+    def delete_idle(self, now: datetime) -> None:
+        """Delete the idle instances one by one, so that each is checked just before its deletion."""
+        store, since, after = self._operations.executor.store, now - timedelta(seconds=self._seconds), ""
+        while not self._stopped.is_set() and (found := store.find_idle(since, after)):
+            creator, name = found
+            after = name.id
+            with _FAILURES:
+                self._operations.delete(creator, name, _DELETE_SECONDS)
+                _LOGGER.info(
+                    "deleted idle instance", extra={"namespace": name.namespace, "instance": name.id}
+                )
+
+    def _run(self) -> None:
+        while not self._stopped.wait(min(self._seconds, _SCAN_SECONDS)):
+            with _FAILURES:
+                self.delete_idle(datetime.now(UTC))

@@ -1,0 +1,157 @@
+"""Test what operators can do: update, stop and expire instances, and see outdated ones."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_apply import Settings
+from kagent_apply.instances.expiry import IdleDeleter
+from kagent_apply.server.components import Components
+from tests.apply.cli.calling import call
+from tests.apply.cli.real_server import get_probe
+from tests.apply.e2e import agents, composition
+from tests.apply.e2e.client import until
+from tests.apply.revisions.harness import NAMESPACE, Upstream, agent, edition, revision
+from tests.ports import free_port
+from tests.running import Run
+
+pytestmark = pytest.mark.process
+
+EXAMPLE = "substrate-v1"
+POLICY = """{apiVersion: apply.kagent.dev/v1alpha1, kind: AccessPolicy, spec: {rules: [
+  {subjects: ["*"], namespaces: ["*"], verbs: ["*"]},
+  {subjects: [operator], namespaces: ["*"], verbs: [all-creators]}]}}"""
+
+
+@dataclass(frozen=True)
+class Service:
+    """A server with the callers `owner`, `other` and `operator`."""
+
+    directory: Path
+    upstream: Upstream
+    components: Components
+    port: int
+    probes: str
+
+    def call(self, caller: str, *args: str) -> Run:
+        token = str(self.directory / caller)
+        return call(*args, "-n", NAMESPACE, "--server", f"127.0.0.1:{self.port}", "--token-file", token)
+
+    def create(self, name: str) -> str:
+        return str(self.call("owner", "create", f"incident-{name}", "-o", "json").json["agentInstance"]["id"])
+
+    def revision(self, instance: str) -> str:
+        return str(
+            self.call("owner", "get", instance, "-o", "json").json["agentInstance"]["preparedRevision"]
+        )
+
+    def deploy_second_edition_without_the_reviewer(self) -> None:
+        self.upstream.commit(agents.without(edition(2, EXAMPLE), "reviewer"))
+        self.components.reload()
+        wanted = {agent(it): revision(it, edition(2, EXAMPLE)) for it in ("coordinator", "researcher")}
+        until(
+            lambda: {it.agent: it.serving for it in self.components.dependencies.revisions.pairs()} == wanted
+        )
+
+
+@contextmanager
+def serving(directory: Path, **given: Any) -> Iterator[Service]:
+    tokens = [{"subject": name, "token": name.ljust(40, "7")} for name in ("owner", "other", "operator")]
+    listed = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "spec": {"tokens": tokens}}
+    files = {it["subject"]: it["token"] for it in tokens} | {"tokens": json.dumps(listed), "policy": POLICY}
+    for name, text in files.items():
+        (directory / name).touch(0o600)
+        (directory / name).write_text(text)
+    upstream, probes = agents.upstream(directory / "repository", EXAMPLE), f"127.0.0.1:{free_port()}"
+    settings = Settings(
+        repo=str(upstream.directory),
+        ref="main",
+        echo=True,
+        listen="127.0.0.1:0",
+        metrics_listen=probes,
+        tokens=directory / "tokens",
+        policy=directory / "policy",
+        audit=directory / "audit",
+        **given,
+    )
+    with composition.run_in_process(settings, directory / "state") as (server, components):
+        yield Service(directory, upstream, components, server.port, probes)
+
+
+def test_operator_updates_and_stops_instances_but_cannot_read_them(tmp_path: Path) -> None:
+    old, new = (revision("coordinator", edition(it, EXAMPLE)) for it in (1, 2))
+    with serving(tmp_path) as service:
+        outdated, removed = service.create("coordinator"), service.create("reviewer")
+        assert service.call("owner", "send", outdated, "gooseberry").status == 0
+        service.deploy_second_edition_without_the_reviewer()
+        current = service.create("coordinator")
+
+        table = service.call("operator", "list", "--outdated", "--all-creators").out.splitlines()
+        assert {row.split()[0]: row.split()[-1] for row in table[1:]} == {
+            outdated: "outdated",
+            removed: "removed",
+        }
+        for reason in ("outdated", "removed"):
+            sample = f'kagent_apply_outdated_instances{{reason="{reason}"}} 1.0'
+            until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
+
+        for command in ("get", "suspend", "update", "delete"):
+            assert "NOT_FOUND" in service.call("other", command, outdated).err
+        for args in (("tasks", outdated), ("transcript", outdated), ("send", outdated, "hello")):
+            assert "NOT_FOUND" in service.call("operator", *args).err
+
+        update = ("update", "--agent", "incident-coordinator", "--all-creators")
+        assert "would move" in service.call("operator", *update, "--dry-run").out
+        assert service.revision(outdated) == old
+        assert service.call("operator", *update).out.split()[:2] == [outdated, "moved"]
+        assert service.revision(outdated) == new
+        assert "gooseberry" in service.call("owner", "tasks", outdated).out
+        assert "up to date" in service.call("owner", "update", current).out
+        assert service.call("operator", "update", removed).status == 1
+
+        assert service.call("operator", "suspend", removed).status == 0
+        assert service.call("owner", "send", removed, "hello").status == 1
+        assert service.call("operator", "delete", removed).status == 0
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    on_behalf = {(it["subject"], it["verb"], it["owner"]) for it in records if "owner" in it}
+    assert on_behalf == {("operator", "update", "owner"), ("operator", "delete", "owner")}
+
+
+def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:
+    with serving(tmp_path, on_new_revision="update") as service:
+        kept, removed = service.create("coordinator"), service.create("reviewer")
+        service.deploy_second_edition_without_the_reviewer()
+        assert "hello" in service.call("owner", "send", kept, "hello").out
+        assert service.revision(kept) == revision("coordinator", edition(2, EXAMPLE))
+        assert "has no revision" in service.call("owner", "send", removed, "hello").err
+
+
+def test_idle_instances_are_deleted(tmp_path: Path) -> None:
+    assert Settings(delete_idle_after="2h").delete_idle_after == 7200  # type: ignore[arg-type]
+    with serving(tmp_path) as service:
+        idle, used = service.create("reviewer"), service.create("reviewer")
+        an_hour_after_creation = datetime.now(UTC) + timedelta(hours=1)
+        service.call("owner", "send", used, "hello")
+        IdleDeleter(service.components.dependencies.operations, 3600).delete_idle(an_hour_after_creation)
+        listed = service.call("owner", "list").out
+        assert (idle in listed, used in listed) == (False, True)
+
+
+def test_server_with_another_state_directory_leaves_instances_intact(tmp_path: Path) -> None:
+    store = f"sqlite:///{tmp_path}/store"
+    for name in ("first", "second"):
+        (tmp_path / name).mkdir()
+    with serving(tmp_path / "first", store=store) as first:
+        instance = first.create("reviewer")
+    with serving(tmp_path / "second", store=store) as second:
+        assert "another server" in second.call("owner", "suspend", instance).err
+        assert "READY" in second.call("owner", "get", instance).out
+        assert second.call("owner", "delete", instance).status == 0
