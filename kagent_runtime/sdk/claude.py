@@ -112,6 +112,7 @@ class ClaudeSession(Session):
         return ClaudeAgentOptions(
             model=self.config.model.model,
             system_prompt={"type": "file", "path": str(prompt_file)},
+            extra_args={"system-prompt-snapshot": "off"},  # otherwise an update keeps the old prompt
             tools=[],
             mcp_servers={_SERVER: {"type": "sdk", "name": _SERVER, "instance": server}},
             strict_mcp_config=True,

@@ -298,7 +298,7 @@ def test_rejects_limits_on_a_target_that_would_ignore_them(tmp_path: Path) -> No
         ("https://search.tools.svc", "search.tools.svc.cluster.local"),
         ("http://search.tools.svc.cluster.local", None),
         ("https://search.dev", None),
-        ("http://localhost:8080", None),
+        ("http://localhost:8080", "--mcp"),
     ],
 )
 def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestion: str | None) -> None:
