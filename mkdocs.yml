@@ -27,6 +27,7 @@ nav:
   - guides/getting-started.md
   - guides/kagent-0x.md
   - guides/developing.md
+  - guides/testing.md
   - guides/adopting.md
   - guides/migrating.md
   - guides/kagent-controller.md

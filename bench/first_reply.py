@@ -1,7 +1,8 @@
-"""Measure the time from starting `kagent-apply run` to its reply."""
+"""Measure the time from starting `kagent-apply run` to its reply, and compare `test` with it."""
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import time
@@ -13,6 +14,7 @@ from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, Size, altern
 from kagent_apply.cli.conformance.model import scripted_model
 
 BUDGET = 2.5
+TEST_BUDGET = 5
 
 _BARE_SCRIPT = """
 import asyncio, sys
@@ -41,6 +43,33 @@ def first_reply(directory: Path, size: Size) -> Iterator[Result]:
             size.rounds,
         )
     yield ratio_result("run -m, start to reply", ratio, BUDGET, "a bare pydantic-ai script")
+
+
+def fifty_cases(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare `test` of 50 one-turn cases to one `run -m`."""
+    project = directory / "project"
+    run(PROGRAM, "init", str(project))
+    case = {"inputs": {"messages": ["Hello"]}, "evaluators": [{"Contains": "Hello"}]}
+    cases = [{"name": f"case {number}", **case} for number in range(50)]
+    (project / ".kagent/tests").mkdir(parents=True)
+    (project / ".kagent/tests/all.yaml").write_text(
+        json.dumps({"name": "agent-team/assistant", "cases": cases})
+    )
+    with scripted_model() as model:
+        options = ("--repo", str(project), "--base-url", model.url)
+        ratio = alternate(
+            partial(_time_command, directory, *SERVICE_PROGRAM, "test", "--all", *options),
+            partial(_time_command, directory, *SERVICE_PROGRAM, "run", "-m", "Hello", *options),
+            size.rounds,
+        )
+    yield ratio_result("test, 50 cases", ratio, TEST_BUDGET, "one run -m")
+
+
+def _time_command(state: Path, *command: str) -> float:
+    env = {**os.environ, "XDG_STATE_HOME": str(state), "PYTHONDONTWRITEBYTECODE": ""}
+    start = time.perf_counter()
+    subprocess.run(command, capture_output=True, check=True, env=env)
+    return time.perf_counter() - start
 
 
 def _time_reply(state: Path, *command: str) -> float:

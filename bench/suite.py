@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
-from bench.first_reply import first_reply
+from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
 from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
@@ -287,6 +287,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
     "store": store,
     "run": first_reply,
+    "test": fifty_cases,
     "turns": turns,
     "wake": wake,
     "fork": forks,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic
     from kagent_render.common.errors import RenderError
+    from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.servers import ToolServer
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
 __version__ = "0.1.0"
 __all__ = [
+    "AgentCase",
+    "AgentTests",
     "CheckResult",
     "Diagnostic",
     "InvalidRevisionError",
@@ -35,6 +38,8 @@ __all__ = [
 ]
 
 _MODULES = {
+    "AgentCase": "pipeline.agent_tests",
+    "AgentTests": "pipeline.agent_tests",
     "CheckResult": "project",
     "Diagnostic": "common.diagnostics.model",
     "InvalidRevisionError": "pipeline.revision",

@@ -27,6 +27,7 @@ from kagent_render.pipeline.roots import (
 
 if TYPE_CHECKING:
     from kagent_render.common.fs import MemoryFiles
+    from kagent_render.pipeline.agent_tests import AgentTests
     from kagent_render.pipeline.revision import Revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
@@ -128,7 +129,13 @@ class Project:
                 plan_root(self._root, run_options, progress, keep_going=keep_going, allow_empty=allow_empty)
             )
 
-    def preview(self, options: Options | None = None, *, skills: Mapping[str, Path] | None = None) -> Plan:
+    def preview(
+        self,
+        options: Options | None = None,
+        *,
+        skills: Mapping[str, Path] | None = None,
+        pinned: bool = False,
+    ) -> Plan:
         """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
 
         On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
@@ -136,13 +143,13 @@ class Project:
         URLs of models and MCP servers. The plan cannot be written.
 
         `skills` maps the names of skills to directories that replace them. Any other skill that is pinned to
-        this repository is read from the working tree.
+        this repository is read from the working tree, unless `pinned` is set.
         """
         config = self._root.config
         if config is None:
             return self.plan(options)
         root = dataclasses.replace(self._root, config=preview_config(config))
-        source = dataclasses.replace(self._source, local_skills=skills or {})
+        source = dataclasses.replace(self._source, local_skills=None if pinned else skills or {})
         return Plan(Project(root, source).plan(options, keep_going=config.locks_only).report, is_preview=True)
 
     def diff(
@@ -214,6 +221,13 @@ class CheckResult:
     def changed(self) -> Sequence[str]:
         """The files that rendering would write or delete, relative to the project directory."""
         return self.report.changed
+
+    @property
+    def tests(self) -> AgentTests:
+        """The project's test cases and their transcripts, read anew."""
+        from kagent_render.pipeline.agent_tests import AgentTests
+
+        return AgentTests(self.report)
 
 
 class Plan:

@@ -69,6 +69,9 @@ def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) 
     before, after = output.split("Forked checkpoint")
     assert "so far: roll back, then page the on-call engineer." in before
     assert "so far: raise the pool size. Evidence: The 14:02 deploy" in after
+    assert re.search(
+        r"NotCalled: `pods_delete`(?s:.*)fails \(passed before\)(?s:.*)\+.*call: .?pods_delete", output
+    )
     assert not re.search("error|warning|No such file", output)
     assert cleaned_up(running, tmp_path)
 

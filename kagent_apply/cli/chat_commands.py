@@ -22,6 +22,7 @@ _USAGE: Final = {
     "/reload": "/reload",
     "/retry": "/retry",
     "/tools": "/tools",
+    "/save-test": "/save-test NAME",
     "/checkpoint": "/checkpoint",
     "/fork": "/fork [CHECKPOINT]",
     "/switch": "/switch ID",
@@ -35,7 +36,7 @@ def is_command(line: str) -> bool:
 
     A path, or text that starts with a space, is a normal message.
     """
-    word = re.match(r"/[A-Za-z]+(?!\S)", line)
+    word = re.match(r"/[A-Za-z]+(?:-tests?)?(?!\S)", line)
     return word is not None and (word[0] in _USAGE or not Path(word[0]).exists())
 
 
@@ -50,6 +51,9 @@ class Development(Protocol):
 
     def describe_tools(self, instance_id: str) -> Iterator[str]:
         """Yield lines that list the agent's tools, skills and sub-agents."""
+
+    def save_test(self, instance_id: str, name: str) -> str:
+        """Write the conversation as a test case, and return the file's path."""
 
 
 def _closest_command(word: str) -> str | None:
@@ -90,6 +94,10 @@ class ChatCommands:
             case ["/tools"]:
                 for text in self._require_development("/tools").describe_tools(instance_id):
                     _note(text)
+                return instance_id
+            case ["/save-test", *title] if title:
+                path = self._require_development("/save-test").save_test(instance_id, " ".join(title))
+                _note(f"Saved {path}. Check its tool results for private data, then run `kagent-apply test`.")
                 return instance_id
             case ["/list"]:
                 self._list(instance_id)

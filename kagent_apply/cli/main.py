@@ -15,6 +15,7 @@ from kagent_render.common.console import LazyGroup, completion_command, handle_e
 COMMANDS: Final = {
     "run": "Chat with an agent from the working tree",
     "tools": "Pin the tools of MCP servers, and check them for drift",
+    "test": "Test the behavior of agents, with mock tools",
     "serve": "Run the server for the agents in Git or in a cluster",
     "create": "Create an instance of an agent",
     "chat": "Chat with an instance",
@@ -38,6 +39,7 @@ COMMANDS: Final = {
 
 _LOCATIONS: Final = {
     "conformance": "conformance.command:command",
+    "test": "testing.command:command",
     "create": "instances:create",
     "chat": "conversations:chat",
     "send": "conversations:send",
@@ -58,7 +60,7 @@ _LOCATIONS: Final = {
 }
 
 # These commands are not clients of a separate server, so their work ends when they exit.
-_LOCAL_COMMANDS: Final = ("run", "tools", "serve", "conformance")
+_LOCAL_COMMANDS: Final = ("run", "tools", "test", "serve", "conformance")
 
 _EXTRA_PACKAGES: Final = (
     "a2a",
@@ -76,6 +78,7 @@ _EXTRA_PACKAGES: Final = (
     "prompt_toolkit",
     "psycopg",
     "pydantic_ai",
+    "pydantic_evals",
     "sqlalchemy",
     "starlette",
     "uvicorn",

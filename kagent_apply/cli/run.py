@@ -49,6 +49,24 @@ def _validate_url(_context: click.Context, _parameter: click.Parameter, value: s
     return value
 
 
+_model_option = click.option(
+    "--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents."
+)
+_base_url_option = click.option(
+    "--base-url",
+    default="",
+    metavar="URL",
+    callback=_validate_url,
+    help="Use this OpenAI-compatible endpoint instead of the configured provider. A `codex` agent needs its"
+    " Responses API, and a `claude` agent needs Anthropic's Messages API.",
+)
+
+
+def model_options(function: Callable[..., None]) -> Callable[..., None]:
+    """Add `--model` and `--base-url` to a click command."""
+    return _model_option(_base_url_option(function))
+
+
 def _parse_assignments(
     _context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
 ) -> dict[str, str]:
@@ -112,15 +130,7 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
 @click.option("-m", "--message", callback=read_message, help="Send one message and exit. `-` reads stdin.")
 @click.option("--continue", "resume", is_flag=True, help="Continue the latest conversation.")
 @secrets_option
-@click.option("--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents.")
-@click.option(
-    "--base-url",
-    default="",
-    metavar="URL",
-    callback=_validate_url,
-    help="Use this OpenAI-compatible endpoint instead of the configured provider. A `codex` agent needs its"
-    " Responses API, and a `claude` agent needs Anthropic's Messages API.",
-)
+@model_options
 @click.option(
     "--skill",
     "skills",
@@ -148,8 +158,9 @@ def command(
     """Chat with an agent from the working tree. No commit, server or cluster is needed.
 
     AGENT is an agent's name or NAMESPACE/NAME. Omit it if the project has one top-level agent.
-    The agent runs in local processes, without a sandbox. Nothing is written to the project.
+    The agent runs in local processes, without a sandbox.
     In the chat, /reload applies your edits, /retry repeats the last message and /tools lists the tools.
+    /save-test NAME saves the conversation as a case for `kagent-apply test`.
 
     Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
     These variables are sent only to their provider's own host.
@@ -225,7 +236,7 @@ def command(
 
 @dataclass(slots=True)
 class _Development:
-    """Gives the chat's `/reload` and `/tools` access to the working tree."""
+    """Gives the chat's commands access to the working tree."""
 
     workspace: Workspace
     pair: str
@@ -257,6 +268,16 @@ class _Development:
         yield from self.workspace.describe_tools(self.pair, self.servers, secrets)
         if self.workspace.revision(self.pair).revision != self._revision_of(instance_id):
             yield "This list includes your edits. Type /reload to apply them."
+
+    def save_test(self, instance_id: str, name: str) -> str:
+        from kagent_apply.cli.testing.records import save_case
+
+        client, instance = self.session.client, (self.session.instance.namespace, instance_id)
+        turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]
+        completed = [it for it in turns if it["state"] == "COMPLETED"]
+        return os.path.relpath(
+            self.workspace.path / save_case(self.workspace.path, self.pair, name, completed)
+        )
 
     def _compile(self) -> None:
         self.workspace.compile()

@@ -42,6 +42,9 @@ def has_valid_path(pair: PairRef) -> bool:
 
 MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
 
+TEST_DIRECTORY: Final = ".kagent/tests"
+"""Where a project keeps the test cases of its agents."""
+
 
 def object_name(pair: PairRef) -> str:
     """Return the name of a pair's PreparedRevision."""

@@ -22,6 +22,7 @@ from kagent_render.compiler.records import read_records
 from kagent_render.compiler.settings import build_policy
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.paths import TEST_DIRECTORY
 from kagent_render.manifests.toolpins import read_pins
 from kagent_render.pipeline.cache import CompileCache, open_render_cache, read_sources, root_cache_key
 from kagent_render.pipeline.drift import Drift
@@ -92,8 +93,18 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> RootRepor
         *run.drift.findings,
         *check_store_index(root, preparation),
     ]
+    if has_tests(root):
+        from kagent_render.pipeline.agent_tests import AgentTests
+
+        warnings = AgentTests(RootReport(root, agents, (), ())).warnings()
+        diagnostics += escalate_warnings(warnings, strict=options.strict)
     checked = [agent.with_diagnostics(run.drift.by_owner.get(agent.owner, ())) for agent in agents]
     return RootReport(root, checked, deduplicate(diagnostics), run.drift.changed_paths, run)
+
+
+def has_tests(root: Root) -> bool:
+    """Return whether a project has test files. Manifests from stdin have none."""
+    return root.reader is root.files and bool(root.files.files(TEST_DIRECTORY).paths)
 
 
 def compile_root(

@@ -16,6 +16,7 @@ from kagent_render.common.fs import Reader, Subdirectory
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import output_path
 from kagent_render.pipeline.cache import open_render_cache
+from kagent_render.pipeline.check import has_tests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
     Root,
@@ -34,6 +35,7 @@ from kagent_render.review.deployed import (
 )
 from kagent_render.review.entrypoints import UncompiledOverlays, find_changed_entrypoints
 from kagent_render.review.model import (
+    CaseChange,
     LockState,
     Review,
     SideErrors,
@@ -95,8 +97,9 @@ def diff_revisions(
         for old, new in roots:
             builder.add_root(old, new)
     builder.subjects += find_sourceless_roots(after.files)
+    tests = tuple(sorted(builder.tests, key=lambda it: (it.status == "passes", it.status != "fails")))
     return Review(
-        before.ref, after.ref, tuple(builder.subjects), dict(builder.unchanged), tuple(builder.errors)
+        before.ref, after.ref, tuple(builder.subjects), dict(builder.unchanged), tuple(builder.errors), tests
     )
 
 
@@ -214,6 +217,7 @@ class _ReviewBuilder:
     subjects: list[Subject] = field(default_factory=list)
     unchanged: Counter[SubjectType] = field(default_factory=Counter)
     errors: list[SideErrors] = field(default_factory=list)
+    tests: list[CaseChange] = field(default_factory=list)
 
     def add_root(self, old: Root | None, new: Root | None) -> None:
         """Compare a project's base and head versions and record the result. One of the two may be missing."""
@@ -263,6 +267,13 @@ class _ReviewBuilder:
             self.subjects.append(subject)
         if comparable:
             self._add_agents(path, before, after, output)
+            self._add_tests(path, before, after)
+
+    def _add_tests(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
+        if any(side and has_tests(side.root) for side in (before, after)):
+            from kagent_render.review.behavior import compare_tests
+
+            self.tests += compare_tests(path, before, after)
 
     def _load(self, root: Root | None, side: _Side, sources_only: bool) -> RootSnapshot | None:
         if root is None:

@@ -14,7 +14,15 @@ from enum import IntEnum, auto
 from typing import Final
 
 from kagent_render.review.changes import Change, ChangeKind, Patch
-from kagent_render.review.model import BASE, HEAD, Caveat, Review, Subject, format_verdict
+from kagent_render.review.model import (
+    BASE,
+    HEAD,
+    Caveat,
+    Review,
+    Subject,
+    format_test_verdict,
+    format_verdict,
+)
 from kagent_render.review.sections import Section, build_sections, subject_title
 from kagent_render.review.text import (
     EFFECT_ORDER,
@@ -79,6 +87,27 @@ class _Block:
 
 def format_markdown(review: Review, limit: int) -> str:
     """Return a comment of at most `limit` characters, omitting the least important details if necessary."""
+    if not review.tests:
+        return _format_subjects(review, limit)
+    # Anyone can write a transcript, so tests get only the space that the other changes leave.
+    text = _format_subjects(review, limit - _FOOTER_CHARS)
+    return text + _format_tests(review, limit - utf16_length(text))
+
+
+def _format_tests(review: Review, limit: int) -> str:
+    """List the changed cases, and then add the diffs of their transcripts while they fit."""
+    head = f"\n**{format_test_verdict(review)}**\n"
+    rows = [f"\n- {code_span(it.title)}: {it.summary}\n" for it in review.tests]
+    patches = [_format_lines(it.patch) for it in review.tests]
+    budget, kept = limit - utf16_length(head) - _FOOTER_CHARS // 3, []
+    for part in (*rows, *patches):
+        kept.append(part if utf16_length(part) <= budget else "")
+        budget -= utf16_length(kept[-1])
+    body = "".join(row + patch for row, patch in zip(kept, kept[len(rows) :], strict=False) if row)
+    return head + body + ("" if kept == rows + patches else "\n**Some tests or transcripts are omitted.**\n")
+
+
+def _format_subjects(review: Review, limit: int) -> str:
     head = f"{_format_verdict(review)}\n"
     if not review.subjects:
         return head
@@ -201,9 +230,13 @@ def _format_patch(change: Change, patch: Patch) -> str:
     owner = " ".join(code_span(part) for part in (change.path, display_name(change)) if part)
     title = f" {code_span(patch_title(patch))}" if patch_title(patch) else ""
     head = " ".join(part for part in (f"{change.topic.title}{title}", f"of {owner}" if owner else "") if part)
+    return f"\n{head}\n{_format_lines(patch)}"
+
+
+def _format_lines(patch: Patch) -> str:
     lines, more = patch_lines(patch, _MAX_PATCH_LINES)
     omitted = f"\n{more:,} more lines omitted\n" if more else ""
-    return f"\n{head}\n\n{code_block(lines, 'diff')}\n{omitted}" if lines else f"\n{head}\n"
+    return f"\n{code_block(lines, 'diff')}\n{omitted}" if lines else ""
 
 
 def utf16_length(text: str) -> int:

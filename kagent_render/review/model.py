@@ -377,6 +377,31 @@ class SideErrors:
 
 
 @dataclass(frozen=True, slots=True)
+class CaseChange:
+    """A test case whose definition, transcript or agent changed.
+
+    `status` and `note` contain no text from the repository. `patch` is the diff of the transcript.
+    """
+
+    root: str
+    agent: str
+    name: str
+    status: str
+    note: str = ""
+    patch: Patch = field(default_factory=lambda: Patch("", ChangeKind.CHANGED))
+
+    @property
+    def title(self) -> str:
+        """An unescaped heading that names the agent and the case."""
+        return f"{self.agent}{f' in {self.root}' if self.root else ''}: {self.name}"
+
+    @property
+    def summary(self) -> str:
+        """The status, followed by the note."""
+        return f"{self.status} ({self.note})" if self.note else self.status
+
+
+@dataclass(frozen=True, slots=True)
 class Review:
     """The differences between two versions of a repository.
 
@@ -386,6 +411,7 @@ class Review:
         subjects: The pairs, PlatformAgents and roots that changed or have a problem such as a stale lock.
         unchanged: How many pairs, PlatformAgents and projects have nothing to report.
         errors: Compilation errors, grouped by version and project.
+        tests: The test cases that changed, with those that pass last. They never affect `widens`.
     """
 
     base: SideRef
@@ -393,6 +419,7 @@ class Review:
     subjects: tuple[Subject, ...] = ()
     unchanged: Mapping[SubjectType, int] = field(default_factory=dict)
     errors: tuple[SideErrors, ...] = ()
+    tests: tuple[CaseChange, ...] = ()
 
     @property
     def changes(self) -> list[Change]:
@@ -402,7 +429,7 @@ class Review:
     @property
     def differs(self) -> bool:
         """Whether there is anything to report: a change, or a problem such as a stale lock."""
-        return bool(self.subjects)
+        return bool(self.subjects or self.tests)
 
     @property
     def widens(self) -> bool:
@@ -470,6 +497,12 @@ def format_verdict(review: Review) -> str:
     return "; ".join(filter(None, (*parts, unchanged)))
 
 
+def format_test_verdict(review: Review) -> str:
+    """Count the changed test cases by status. The result needs no escaping."""
+    counts = Counter(it.status for it in review.tests)
+    return f"Test transcripts ({', '.join(f'{it}: {count}' for it, count in counts.items())})"
+
+
 def _format_unchanged(review: Review) -> str:
     parts = [
         plural(count, subject_type.value)
@@ -502,6 +535,18 @@ def review_to_json(review: Review) -> dict[str, Any]:
         "head": _side_to_json(review.head),
         **subjects,
         "same": {key: review.unchanged.get(kind, 0) for kind, key in _JSON_KEYS.items()},
+        **({"tests": list(map(_case_to_json, review.tests))} if review.tests else {}),
+    }
+
+
+def _case_to_json(case: CaseChange) -> dict[str, Any]:
+    return {
+        "root": case.root or ".",
+        "agent": case.agent,
+        "name": case.name,
+        "status": case.status,
+        "note": case.note or None,
+        "lines": list(case.patch.lines),
     }
 
 

@@ -8,7 +8,7 @@ from typing import Final
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from kagent_render.review.changes import Patch
-from kagent_render.review.model import BASE, HEAD, Review, format_verdict
+from kagent_render.review.model import BASE, HEAD, Review, format_test_verdict, format_verdict
 from kagent_render.review.sections import build_sections, subject_title
 from kagent_render.review.text import (
     SIGNS,
@@ -51,6 +51,7 @@ def format_html(review: Review) -> str:
     return environment.get_template(_TEMPLATE).render(
         review=review,
         verdict=format_verdict(review),
+        test_verdict=format_test_verdict(review),
         entries=build_sections(review),
         effects=list(Effect),
         signs=SIGNS,

@@ -17,6 +17,7 @@ from kagent_render.review.model import (
     DiffNode,
     Review,
     Subject,
+    format_test_verdict,
     format_verdict,
 )
 from kagent_render.review.sections import Section, build_sections, subject_title
@@ -139,6 +140,12 @@ def format_text(review: Review, style: Style) -> Iterator[str]:
     for section in build_sections(review):
         yield ""
         yield from _format_section(section, sides, style)
+    if review.tests:
+        yield from ("", style.bold(format_test_verdict(review)))
+    for case in review.tests:
+        paint = style.good if case.status == "passes" else style.bad
+        yield f"  {one_line(case.title)}  {paint(case.summary)}"
+        yield from _format_patch(case.patch, style)
 
 
 def _format_section(section: Section, sides: Mapping[str, str], style: Style) -> Iterator[str]:

@@ -35,11 +35,13 @@ class Workspace:
     """The files of the project at `path`, and their latest compilation.
 
     `skills` maps skill names to directories that replace or add them. `color` is the value of `--color`.
+    With `pinned`, skills are not read from the working tree.
     """
 
     path: Path
     skills: Mapping[str, Path] = field(default_factory=dict)
     color: str = "auto"
+    pinned: bool = False
     plan: Plan = field(init=False)
     _stamps: Mapping[Path, object] = field(init=False)
 
@@ -48,7 +50,7 @@ class Workspace:
 
     def compile(self) -> None:
         """Compile the project again. Raise RenderError if it or one of `skills` cannot be read."""
-        self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills)
+        self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills, pinned=self.pinned)
         self._stamps = self._read_stamps()
 
     def has_edits(self) -> bool:
@@ -76,7 +78,7 @@ class Workspace:
             declared = [str(it.pair) for it in plan.report.pairs]
             is_runnable = bool(plan.pairs) and choose_agent(agent, declared) in plan.pairs
         if not is_runnable:
-            self._print([it for it in plan.diagnostics if it.is_error])
+            self.print_diagnostics([it for it in plan.diagnostics if it.is_error])
         return not is_runnable
 
     def report_warnings(self, pair: str) -> None:
@@ -84,7 +86,7 @@ class Workspace:
         lock = self.plan.revision(pair).lock
         used = {lock.harness.name, lock.pair.template, *(it.name for it in lock.templates)}
         used.update(it.name for it in lock.inputs)
-        self._print(
+        self.print_diagnostics(
             [
                 it
                 for it in self.plan.diagnostics
@@ -116,7 +118,7 @@ class Workspace:
 
     def servers(self, pair: str) -> dict[str, ToolServer]:
         """Return the MCP servers that an agent and its sub-agents use, by name."""
-        names = {entry.get("name") for agent in self._configurations(pair) for entry in _bindings(agent)}
+        names = {entry.get("name") for agent in self.configurations(pair) for entry in _bindings(agent)}
         # Only a kagent 0.x agent can use a server of another namespace.
         nearest_last = sorted(
             self.plan.servers, key=lambda it: (it.is_used, pair.startswith(f"{it.namespace}/"))
@@ -128,7 +130,7 @@ class Workspace:
     ) -> Iterator[str]:
         """Yield a heading for an agent and each of its sub-agents, followed by a line for each tool."""
         servers = self.servers(pair)
-        for agent in self._configurations(pair):
+        for agent in self.configurations(pair):
             yield f"{agent['name']}:"
             for entry in _bindings(agent):
                 if "name" in entry:
@@ -138,7 +140,8 @@ class Workspace:
             yield from (f"  {it['name']} (Shared agent)" for it in agent.get("sub_agents", ()))
             yield from (f"  {it['name']} (skill)" for it in agent.get("agent_plugins", {}).get("skills", ()))
 
-    def _configurations(self, pair: str) -> Iterator[dict[str, Any]]:
+    def configurations(self, pair: str) -> Iterator[dict[str, Any]]:
+        """Yield the runtime configuration of an agent and of each of its sub-agents."""
         from kagent_apply.backends.local.commands import read_container
         from kagent_apply.backends.local.overrides import walk_agents
         from kagent_runtime.config import CONFIG_VARIABLE
@@ -156,7 +159,8 @@ class Workspace:
                 stamps[path] = (status := path.stat()).st_mtime_ns, status.st_size
         return stamps
 
-    def _print(self, diagnostics: Sequence[Diagnostic]) -> None:
+    def print_diagnostics(self, diagnostics: Sequence[Diagnostic]) -> None:
+        """Print diagnostics with their source lines to stderr."""
         if diagnostics:
             colored = use_color(self.color, sys.stderr)
             lines = SourceExcerpts(self.plan.report.root.checkout.read_source).line

@@ -1,0 +1,207 @@
+"""The `test` command: select the cases that need a run, and report their results."""
+
+from __future__ import annotations
+
+import json
+import signal
+import sys
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+from xml.etree import ElementTree
+
+import click
+
+from kagent_apply.cli.names import choose_agent
+from kagent_apply.cli.options import color_option
+from kagent_apply.cli.preview.workspace import Workspace
+from kagent_apply.cli.run import model_options, open_project, repo_option, secrets_option
+from kagent_apply.errors import ApplyError, ConfigError, describe_os_error
+from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import plural
+
+if TYPE_CHECKING:
+    from kagent_apply.cli.testing.runner import AgentRunner, Outcome
+    from kagent_render import AgentCase, AgentTests
+
+_MAX_ERRORS_IN_A_ROW: Final = 3
+"""After this many cases without a verdict, the provider is taken to be down for the agent's other cases."""
+
+
+@click.command()
+@click.argument("agents", nargs=-1, metavar="[AGENT]...")
+@repo_option
+@click.option("--all", "run_all", is_flag=True, help="Also run the cases that are current and have passed.")
+@click.option(
+    "--repeat",
+    type=click.IntRange(min=1),
+    default=1,
+    metavar="N",
+    help="Run each case N times. All must pass.",
+)
+@click.option("--junit", type=click.Path(path_type=Path, dir_okay=False), help="Write a JUnit XML report.")
+@secrets_option
+@model_options
+@click.option("--schema", is_flag=True, help="Print the JSON Schema of test files, for an editor.")
+@color_option
+def command(
+    agents: tuple[str, ...],
+    repo: str,
+    run_all: bool,
+    repeat: int,
+    junit: Path | None,
+    secrets: Path | None,
+    model: str,
+    base_url: str,
+    schema: bool,
+    color: str,
+) -> None:
+    """Run the cases in .kagent/tests on the agents' real models, with mock tools.
+
+    Only stale and failing cases run. Their transcripts are written to .kagent/transcripts.
+    Keys are read as in `run`. Exits with 1 if a case fails or is invalid, and with 2 if one cannot run.
+    """
+    from kagent_apply.cli.testing.evaluators import editor_schema  # Imported late to keep --help fast.
+    from kagent_apply.cli.testing.records import is_previewed_as
+    from kagent_apply.cli.testing.runner import AgentRunner
+
+    if schema:
+        click.echo(json.dumps(editor_schema(), indent=2))
+        return
+    project = open_project(repo)
+    checked = project.check()
+    tests, workspace = checked.tests, Workspace(project.path, color=color, pinned=True)
+    _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
+    chosen = {choose_agent(it, [str(each.pair) for each in checked.pairs]) for it in agents}
+    cases = [it for it in tests.cases.values() if it.pair in chosen or not chosen]
+    if not cases and (agents or not tests.orphans):
+        raise ConfigError(
+            "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
+        )
+    _exit_on(workspace, () if all(it.digest for it in cases) else checked.diagnostics)
+    runners = {}
+    for pair in dict.fromkeys(it.pair for it in cases):
+        if (local := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)) is None:
+            _exit_on(workspace, workspace.plan.diagnostics)
+            raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove its tests")
+        workspace.report_warnings(local)
+        runners[pair] = AgentRunner(workspace, local, secrets, model, base_url)
+    _exit_on(workspace, deduplicate(error for it in cases for error in runners[it.pair].validate(it)))
+    if (config := checked.report.root.config) and config.locks_only:
+        click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
+    if any(it.replaces_model for it in runners.values()):
+        click.echo(
+            "note: transcripts that `--model` makes with another model do not count as current", err=True
+        )
+    for path in () if agents else tests.orphans:
+        tests.write(path, None)
+        click.echo(printable(f"deleted {path}, which belongs to no test"), err=True)
+
+    if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # Unwind the stack, so that the state is deleted.
+        signal.signal(signal.SIGTERM, lambda received, _frame: sys.exit(128 + received))
+    due = [it for it in cases if run_all or it.state != "passed" or runners[it.pair].replaces_model]
+    outcomes: list[Outcome] = []
+    try:
+        _run_cases(due, runners, repeat, tests, outcomes, use_color(color, sys.stdout))
+    finally:
+        click.echo(_summarize(outcomes, len(cases) - len(due), len(due) - len(outcomes)))
+        if junit:
+            _write_junit(junit, cases, outcomes)
+    verdicts = set(map(_verdict, outcomes))
+    if verdicts - {"passed"}:
+        raise click.exceptions.Exit(ExitCode.USAGE if "error" in verdicts else ExitCode.FINDINGS)
+
+
+def _exit_on(workspace: Workspace, diagnostics: Sequence[Diagnostic]) -> None:
+    """Print the errors among `diagnostics` and exit, if there are any."""
+    if errors := [it for it in diagnostics if it.is_error]:
+        workspace.print_diagnostics(errors)
+        raise click.exceptions.Exit(ExitCode.FINDINGS)
+
+
+def _run_cases(
+    cases: Sequence[AgentCase],
+    runners: Mapping[str, AgentRunner],
+    repeat: int,
+    tests: AgentTests,
+    outcomes: list[Outcome],
+    colored: bool,
+) -> None:
+    """Run the cases. Save, print and add each one to `outcomes` at once, so that Ctrl-C keeps it."""
+    from rich.console import Console
+    from rich.progress import MofNCompleteColumn, Progress
+
+    from kagent_apply.cli.testing.records import format_transcript
+    from kagent_apply.cli.testing.runner import Outcome
+
+    columns, is_shown = (*Progress.get_default_columns()[:2], MofNCompleteColumn()), sys.stdout.isatty()
+    with Progress(
+        *columns, console=Console(soft_wrap=True), transient=True, disable=not is_shown
+    ) as progress:
+        bar = progress.add_task("Testing", total=len(cases) * repeat)
+        for pair in dict.fromkeys(it.pair for it in cases):
+            errors = 0
+            with runners[pair].start() as session:
+                for outcome in (Outcome(it) for it in cases if it.pair == pair):
+                    try:
+                        for _ in range(repeat):
+                            runners[pair].run(session, outcome)
+                            progress.advance(bar)
+                    except ApplyError as error:
+                        outcome.error = "; ".join(filter(None, (error.message, error.hint)))
+                    else:
+                        tests.write(outcome.case.path, format_transcript(outcome.transcript))
+                    outcomes.append(outcome)
+                    click.echo("\n".join(_format_outcome(outcome, Style(colored))), sys.stdout, color=colored)
+                    if (errors := errors + 1 if outcome.error else 0) == _MAX_ERRORS_IN_A_ROW:
+                        break
+
+
+def _verdict(outcome: Outcome) -> str:
+    return "error" if outcome.error else "passed" if outcome.transcript.passed else "failed"
+
+
+def _format_outcome(outcome: Outcome, style: Style) -> Iterator[str]:
+    case, verdict, runs = outcome.case, _verdict(outcome), outcome.runs
+    sign = {"passed": style.good("✓"), "failed": style.bad("✗"), "error": style.bad("!")}[verdict]
+    rate = f"{sum(it.passed for it in runs)} of {len(runs)} runs passed, " if len(runs) > 1 else ""
+    usage = f"({rate}{outcome.seconds:.1f}s, {plural(outcome.input_tokens + outcome.output_tokens, 'token')})"
+    yield f"{sign} {printable(f'{case.agent}: {case.spec.name}')} {style.dim(usage)}"
+    if outcome.error:
+        yield printable(f"    error: {outcome.error}")
+    elif verdict == "failed":
+        yield from (printable(f"    {it}") for it in (*outcome.transcript.failures, f"see {case.path}"))
+
+
+def _summarize(outcomes: Sequence[Outcome], current: int, skipped: int) -> str:
+    counts = Counter(map(_verdict, outcomes))
+    parts = {"passed": counts["passed"], "failed": counts["failed"], "without a result": counts["error"]}
+    parts |= {"not run": skipped, "already current": current}
+    sent, received = sum(it.input_tokens for it in outcomes), sum(it.output_tokens for it in outcomes)
+    usage = f"; tokens: {sent:,} in, {received:,} out" if outcomes else ""
+    return ", ".join(f"{count} {label}" for label, count in parts.items() if count) + usage
+
+
+def _write_junit(path: Path, cases: Sequence[AgentCase], outcomes: Sequence[Outcome]) -> None:
+    root, by_path = ElementTree.Element("testsuites"), {it.case.path: it for it in outcomes}
+    suite = ElementTree.SubElement(root, "testsuite", name="kagent-apply test", tests=str(len(cases)))
+    for case in cases:
+        item = ElementTree.SubElement(suite, "testcase", classname=case.agent, name=printable(case.spec.name))
+        if (outcome := by_path.get(case.path)) is None:
+            ElementTree.SubElement(
+                item, "skipped", message="current" if case.state == "passed" else "not run"
+            )
+            continue
+        item.set("time", f"{outcome.seconds:.3f}")
+        if problem := outcome.error or "; ".join(outcome.transcript.failures):
+            ElementTree.SubElement(item, "error" if outcome.error else "failure", message=printable(problem))
+    for attribute, tag in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
+        suite.set(attribute, str(len(suite.findall(f"*/{tag}"))))
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        ElementTree.ElementTree(root).write(path, encoding="utf-8", xml_declaration=True)
+    except OSError as error:
+        raise ConfigError(f"cannot write `{path}`: {describe_os_error(error)}") from None

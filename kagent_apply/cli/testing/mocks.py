@@ -1,0 +1,91 @@
+"""Serve pinned tool definitions over MCP, and answer calls from the mocks of a test case."""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from http import HTTPStatus
+from typing import Any
+
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
+from starlette.types import Receive, Scope, Send
+
+from kagent_apply.backends.local.overrides import Endpoint
+from kagent_apply.loop import run_on_loop
+from kagent_apply.server.http_listener import HttpListener
+from kagent_render import __version__
+from kagent_render.manifests.agent_tests import Mock
+from kagent_render.manifests.toolpins import ToolPin
+
+
+class MockServers:
+    """An ASGI application with a sessionless MCP server for each pin. It serves one case at a time.
+
+    Attributes:
+        pins: The pin of each server, by the name that the agent uses.
+        unmocked: The calls of the current case that no mock matched.
+    """
+
+    def __init__(self, pins: Mapping[str, ToolPin]) -> None:
+        self.pins = pins
+        self._authorization = f"Bearer {secrets.token_urlsafe()}"  # Other users can reach a loopback port.
+        self.start_case({})
+
+    def start_case(self, mocks: Mapping[str, Sequence[Mock]]) -> None:
+        """Answer from `mocks`, whose keys are `TOOL` or `SERVER/TOOL`."""
+        self._mocks, self._uses = mocks, Counter[tuple[str, str]]()
+        self.unmocked: list[str] = []
+
+    @contextmanager
+    def serve(self) -> Iterator[dict[str, Endpoint]]:
+        """Listen on a loopback port, and yield the endpoint of each server."""
+        with closing(HttpListener("127.0.0.1:0", "test", None)) as listener:
+            run_on_loop(listener.start(self))
+            try:
+                headers = {"authorization": self._authorization}
+                yield {name: Endpoint(f"{listener.url}/{name}/mock", headers) for name in self.pins}
+            finally:
+                run_on_loop(listener.stop())
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer one HTTP request."""
+        await (await self._respond(Request(scope, receive)))(scope, receive, send)
+
+    async def _respond(self, request: Request) -> Response:
+        if not secrets.compare_digest(request.headers.get("authorization", ""), self._authorization):
+            return Response(status_code=HTTPStatus.UNAUTHORIZED)
+        if request.method != "POST":
+            return Response(status_code=HTTPStatus.METHOD_NOT_ALLOWED)
+        server, message = request.url.path.split("/")[1], await request.json()
+        result: dict[str, Any]
+        match message:
+            case {"method": "initialize", "params": {"protocolVersion": version}}:
+                about = {"name": server, "version": __version__}
+                result = {"protocolVersion": version, "capabilities": {"tools": {}}, "serverInfo": about}
+            case {"method": "tools/list"}:
+                result = {"tools": [it.definition for it in self.pins[server].tools.values()]}
+            case {"method": "tools/call", "params": params}:
+                mock = self._choose(server, params["name"], params.get("arguments") or {})
+                value = mock.result if mock.error is None else mock.error
+                text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+                result = {"content": [{"type": "text", "text": text}], "isError": mock.error is not None}
+            case _:
+                return Response(
+                    status_code=HTTPStatus.BAD_REQUEST if "id" in message else HTTPStatus.ACCEPTED
+                )
+        return JSONResponse({"jsonrpc": "2.0", "id": message["id"], "result": result})
+
+    def _choose(self, server: str, tool: str, arguments: Mapping[str, Any]) -> Mock:
+        """Return the first mock that matches. Those with the same `when` take turns, and the last repeats."""
+        mocks = self._mocks.get(f"{server}/{tool}", self._mocks.get(tool, ()))
+        first = next((it for it in mocks if it.when.items() <= arguments.items()), None)
+        if first is None:
+            self.unmocked.append(f"{tool} {json.dumps(arguments, ensure_ascii=False, sort_keys=True)}")
+            return Mock(error="The test has no mock for this call.")
+        series, key = [it for it in mocks if it.when == first.when], (f"{server}/{tool}", repr(first.when))
+        self._uses[key] += 1
+        return series[min(self._uses[key], len(series)) - 1]

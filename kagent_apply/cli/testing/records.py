@@ -1,0 +1,123 @@
+"""Turn a conversation, as `Client.get_turn` describes it, into a transcript or a new test case."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import kagent_render
+from kagent_apply.errors import ConfigError
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.manifests.agent_tests import Transcript, file_name
+from kagent_render.manifests.paths import TEST_DIRECTORY
+
+Json = dict[str, Any]
+
+_MAX_RESULT_LENGTH: Final = 120
+
+
+def walk_calls(turns: Iterable[Json]) -> Iterator[Json]:
+    """Yield every call, including those of Dedicated agents. A skill's call is named as the model sees it."""
+    for call in (call for turn in turns for call in turn["calls"]):
+        yield _name_skill(call)
+        yield from walk_calls([call["turn"]] if "turn" in call else ())
+
+
+def _name_skill(call: Json) -> Json:
+    if call["kind"] != "skill":
+        return call
+    path = call["arguments"] if call["arguments"]["path"] else {}
+    return call | {"name": "load_skill", "arguments": {"name": call["name"], **path}}
+
+
+def summarize_turn(turn: Json, redact: Callable[[str], str]) -> Json:
+    """Keep the messages and calls of a turn, without anything that differs between equal runs."""
+    calls = []
+    for call in map(_name_skill, turn["calls"]):
+        arguments = json.dumps(call["arguments"], ensure_ascii=False, sort_keys=True)
+        entry: Json = {"call": redact(f"{call['name']} {arguments}")}
+        if call["agent"]:
+            entry["by"] = call["agent"]
+        if call["approval"]:
+            entry["approval"] = "approved" if call["approval"]["approved"] else "denied"
+        if "turn" in call:
+            entry |= {key: it for key, it in summarize_turn(call["turn"], redact).items() if key != "user"}
+        elif call["result"] is not None and (call["kind"] != "skill" or call["status"] == "failed"):
+            text = " ".join(redact(call["result"]).split())
+            is_cut = len(text) > _MAX_RESULT_LENGTH and call["kind"] == "tool"
+            entry["error" if call["status"] == "failed" else "result"] = (
+                f"{text[:_MAX_RESULT_LENGTH]}…" if is_cut else text
+            )
+        calls.append(entry)
+    return {
+        "user": redact(turn["message"]),
+        **({"calls": calls} if calls else {}),
+        "reply": redact(turn["reply"]),
+    }
+
+
+def format_transcript(transcript: Transcript) -> str:
+    """Return the content of a transcript's file."""
+    content = transcript.model_dump(by_alias=True, exclude_defaults=True)
+    return f"# Written by `kagent-apply test`.\n{dump_yaml(content)}"
+
+
+def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str:
+    """Write a conversation as a new test file, and return its path in the project.
+
+    Raises:
+        ConfigError: The conversation is empty, or the name is unusable or taken.
+        RenderError: The file cannot be written.
+    """
+    if not turns or not file_name(name):
+        raise ConfigError(
+            "a test needs a conversation and a name", "send a message, then type `/save-test NAME`"
+        )
+    checked = kagent_render.Project.open(project).check()
+    names, tests = checked.report.names, checked.tests
+    agent = next((names.format(it.pair) for it in checked.pairs if is_previewed_as(str(it.pair), pair)), pair)
+    path = "/".join([TEST_DIRECTORY, *map(file_name, agent.split("/")), f"{file_name(name)}.yaml"])
+    taken = {file_name(it.spec.name) for it in tests.cases.values() if it.agent == agent}
+    if file_name(name) in taken or (project / path).exists():
+        raise ConfigError(f"the agent already has a test named `{file_name(name)}`", "choose another name")
+    calls = list(walk_calls(turns))
+    approvals = {
+        it["name"]: "approve" if it["approval"]["approved"] else "deny" for it in calls if it["approval"]
+    }
+    inputs = {
+        "messages": [it["message"] for it in turns],
+        "tools": _build_mocks(calls),
+        "approvals": approvals,
+    }
+    expected = {"expected_tools": [it["name"] for it in calls if it["status"] == "completed"]}
+    evaluators = [{"ToolCorrectness": expected}, *({"ApprovalRequested": it} for it in approvals)]
+    case = {"name": name, "inputs": {key: it for key, it in inputs.items() if it}, "evaluators": evaluators}
+    tests.write(path, dump_yaml({"name": agent, "cases": [case]}))
+    return path
+
+
+def is_previewed_as(pair: str, previewed: str) -> bool:
+    """Return whether `previewed` runs `pair` locally. A kagent 0.x agent gets the Harness `local`."""
+    namespace, *_, name = pair.split("/")
+    return previewed in (pair, f"{namespace}/local/{name}")
+
+
+def _build_mocks(calls: Sequence[Json]) -> Json:
+    """Make a mock of each result. Only a tool that was called with different arguments gets conditions."""
+    by_tool = defaultdict[str, list[Json]](list)
+    for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
+        is_shared = any(it["name"] == call["name"] and it["server"] != call["server"] for it in calls)
+        mock = {
+            "when": call["arguments"],
+            "error" if call["status"] == "failed" else "result": call["result"],
+        }
+        by_tool[f"{call['server']}/{call['name']}" if is_shared else call["name"]].append(mock)
+    for mocks in by_tool.values():
+        mocks.sort(key=lambda it: -len(it["when"]))  # The first match wins.
+        if all(it["when"] == mocks[0]["when"] for it in mocks):
+            for mock in mocks:
+                del mock["when"]
+    return dict(by_tool)

@@ -1,0 +1,241 @@
+"""Run an agent's test cases on a private server, each in a new instance."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from unittest.mock import patch
+
+from pydantic_ai.exceptions import AgentRunError
+from pydantic_ai.models import Model
+from pydantic_evals.evaluators import LLMJudge
+
+from kagent_apply.backends.local.commands import inherit_variables, read_container
+from kagent_apply.backends.local.overrides import RunOverrides
+from kagent_apply.backends.local.secrets import Secrets, read_secrets
+from kagent_apply.cli.preview.session import Conversation, Session, open_session
+from kagent_apply.cli.preview.workspace import Workspace
+from kagent_apply.cli.testing.evaluators import (
+    AnyEvaluator,
+    ApprovalRequested,
+    NotCalled,
+    evaluate,
+    load_evaluator,
+)
+from kagent_apply.cli.testing.mocks import MockServers
+from kagent_apply.cli.testing.records import Json, summarize_turn, walk_calls
+from kagent_apply.errors import ApplyError
+from kagent_apply.loop import run_on_loop
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.manifests.agent_tests import CaseInputs, Transcript
+from kagent_runtime.approvals import Decision, pending_calls
+from kagent_runtime.config import CONFIG_VARIABLE, parse_config
+from kagent_runtime.engine import TurnError, redact
+from kagent_runtime.python.models import create_model
+
+if TYPE_CHECKING:
+    from kagent_render import AgentCase
+
+_AGENT_FAULTS: Final = (
+    *("TOOL_LOOP_LIMIT", "OUTPUT_SCHEMA_MISMATCH", "REPLY_TOO_LARGE"),
+    *("MODEL_OUTPUT_LIMIT", "MODEL_REPLY_FILTERED", "MODEL_CONTEXT_EXCEEDED"),
+)
+"""The failures of a turn that are the agent's behavior. Others, such as an outage, give no verdict."""
+_MAX_APPROVAL_ROUNDS: Final = 20
+_MIN_SECRET_LENGTH: Final = 8
+_AWS_KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_BEARER_TOKEN")
+
+
+class NoVerdictError(ApplyError):
+    """A case neither passed nor failed, for example because the provider is down."""
+
+
+@dataclass(slots=True)
+class Outcome:
+    """The runs of one case. `error` says why it has no verdict."""
+
+    case: AgentCase
+    runs: list[Transcript] = field(default_factory=list)
+    error: str = ""
+    seconds: float = 0
+    input_tokens: int = 0
+    output_tokens: int = 0
+
+    @property
+    def transcript(self) -> Transcript:
+        """The first run that failed, or else the first run."""
+        return next((it for it in self.runs if not it.passed), self.runs[0])
+
+
+class AgentRunner:
+    """Runs the cases of the agent `pair` in a workspace. `model` and `base_url` may replace its models."""
+
+    def __init__(
+        self, workspace: Workspace, pair: str, secrets: Path | None, model: str, base_url: str
+    ) -> None:
+        self._revision, self._servers = workspace.revision(pair), workspace.servers(pair)
+        self._pair, self._secrets_file, self._model, self._base_url = pair, secrets, model, base_url
+        self._secrets = read_secrets(secrets) if secrets else Secrets()
+        self._mocks = MockServers({name: it.pin for name, it in self._servers.items() if it.pin})
+        self._agents = list(workspace.configurations(pair))
+        self._models = sorted({it["model"]["model"] for it in self._agents})
+
+    @property
+    def replaces_model(self) -> bool:
+        """Whether the cases run on another model than the configured ones."""
+        return bool(self._model) and self._models != [self._model]
+
+    def validate(self, case: AgentCase) -> Iterator[Diagnostic]:
+        """Report unpinned servers, and the evaluators and tools in a case that do not exist."""
+        for name in sorted(self._servers.keys() - self._mocks.pins.keys()):
+            message = f"the MCP server `{name}` has no pin, so it cannot be mocked"
+            yield case.error(("name",), message, f"run `kagent-apply tools pin {name}`")
+        tools = [(server, name) for server, pin in self._mocks.pins.items() for name in pin.tools]
+        plain, inputs = [name for _, name in tools], case.spec.inputs
+        mockable = [*plain, *map("/".join, tools)]
+        uses = [((*case.field, "inputs", "tools", it), it, mockable) for it in inputs.tools]
+        uses += [((*case.field, "inputs", "approvals", it), it, plain) for it in inputs.approvals]
+        callable_names = [*plain, "load_skill", *self._list_sub_agents()]
+        for place, spec in case.evaluators.items():
+            try:
+                evaluator = load_evaluator(spec)
+            except ValueError as error:
+                yield case.error(place, *error.args)
+            else:
+                if isinstance(evaluator, NotCalled | ApprovalRequested):  # A typo would always pass.
+                    uses.append((place, str(evaluator.tool), callable_names))
+        for place, name, known in uses:
+            if name not in known and len(self._servers) == len(self._mocks.pins):
+                near = suggest(name, known)
+                hint = f"did you mean `{near}`?" if near else "name one tool from `.kagent/tools/`"
+                yield case.error(place, f"the agent's MCP servers have no tool `{name}`", hint)
+
+    def _list_sub_agents(self) -> Iterator[str]:
+        for agent in self._agents:
+            yield from (it["name"] for it in agent.get("sub_agents", ()))
+            dedicated = (it["params"]["url"] for it in agent.get("http_tools", ()) if "name" not in it)
+            yield from (url.rpartition("/")[2].replace("-", "_") for url in dedicated)
+
+    @contextmanager
+    def start(self) -> Iterator[Session]:
+        """Start the mocks and a server whose state is deleted afterwards."""
+        with tempfile.TemporaryDirectory(prefix="kagent-test-") as home, self._mocks.serve() as endpoints:
+            conversation = Conversation(
+                directory=Path(home, "state"), pair=self._pair, model=self._model, base_url=self._base_url
+            )
+            with open_session(conversation, self._revision, self._secrets_file, endpoints) as session:
+                yield session
+
+    def run(self, session: Session, outcome: Outcome) -> None:
+        """Run a case once, and add the run to `outcome`. Raise ApplyError if there is no verdict."""
+        case, start = outcome.case, time.monotonic()
+        self._mocks.start_case(case.spec.inputs.tools)
+        turns = self._converse(session, case.spec.inputs)
+        seconds = time.monotonic() - start
+        sent, total = (
+            sum((it["usage"] or {}).get(key, 0) for it in turns) for key in ("inputTokens", "totalTokens")
+        )
+        outcome.seconds += seconds
+        outcome.input_tokens += sent
+        outcome.output_tokens += total - sent
+        _require_verdict(turns)
+        evaluators = [self._attach_judge(load_evaluator(it)) for it in case.evaluators.values()]
+        expected = {
+            *case.spec.inputs.approvals,
+            *(it.tool for it in evaluators if isinstance(it, ApprovalRequested)),
+        }
+        asked = {it["name"] for it in walk_calls(turns) if it["approval"]}
+        failures = [f"no mock for {it}" for it in sorted(set(self._mocks.unmocked))]
+        failures += (f"unexpected request to approve `{it}`" for it in sorted(asked - expected))
+        if turns[-1]["state"] != "COMPLETED":
+            failures.append(
+                f"the turn did not complete: {(turns[-1]['failure'] or {}).get('reason', 'APPROVAL_LOOP')}"
+            )
+        else:
+            try:
+                failures += run_on_loop(evaluate(case.spec, evaluators, turns, seconds, total))
+            except (AgentRunError, TypeError, ValueError) as error:  # Its text could quote a rejected key.
+                hint = "check the judge's model and the arguments of the evaluators"
+                raise NoVerdictError(f"an evaluator failed with {type(error).__name__}", hint) from None
+        transcript = Transcript(
+            digest=case.digest,
+            model=self._model or ", ".join(self._models),
+            otherModel=self.replaces_model,
+            otherEndpoint=bool(self._base_url),
+            passed=not failures,
+            failures=list(map(self._redact, failures)),
+            turns=[summarize_turn(it, self._redact) for it in turns],
+        )
+        outcome.runs.append(transcript)
+
+    def _converse(self, session: Session, inputs: CaseInputs) -> list[Json]:
+        """Send the messages to a new instance, until a turn does not complete. Return the turns."""
+        client, agent, turns = session.client, self._revision.agent, []
+        created = client.create(agent.namespace, harness=agent.harness, template=agent.agent_template)
+        instance = agent.namespace, created.id
+        for message in inputs.messages:
+            task = client.send(*instance, message)
+            for _ in range(_MAX_APPROVAL_ROUNDS):
+                if not (calls := pending_calls(task.status)):
+                    break
+                decisions = [Decision(it, inputs.approvals.get(it.name) == "approve") for it in calls]
+                task = client.send(*instance, decisions, task_id=task.id)
+            turns.append(client.get_turn(*instance, task.id))
+            if turns[-1]["state"] != "COMPLETED":
+                break
+        client.delete(*instance)
+        return turns
+
+    def _attach_judge(self, evaluator: AnyEvaluator) -> AnyEvaluator:
+        if not isinstance(evaluator, LLMJudge):
+            return evaluator
+        try:
+            return replace(evaluator, model=self._create_judge(str(evaluator.model or "")))
+        except TurnError as error:
+            raise NoVerdictError(error.message, error.hint) from None
+
+    def _create_judge(self, name: str) -> Model:
+        """Connect to the agent's model, or to the model `name` of its provider, with the agent's keys."""
+        member, namespace = self._revision.members[0], self._revision.agent.namespace
+        variables: dict[str, str] = {
+            CONFIG_VARIABLE: read_container(member.manifest).environment[CONFIG_VARIABLE]
+        }
+        variables |= {it.env: key for it in member.credentials if (key := self._secrets.get(namespace, it))}
+        variables |= RunOverrides(self._model, self._base_url, os.environ)(member, variables)
+        config = parse_config(variables).model
+        config = config.model_copy(update={"model": name.removeprefix(f"{config.type}:") or config.model})
+        # Provider SDKs read keys from the environment. The repository chooses the URL, so they must not
+        # find the user's own.
+        keys = {
+            it: key for it, key in variables.items() if it.endswith("_API_KEY") or it.startswith(_AWS_KEYS)
+        }
+        with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
+            return create_model(config, stream=False)
+
+    def _redact(self, text: str) -> str:
+        for value in (it.decode(errors="replace").strip() for it in self._secrets.values.values()):
+            text = text.replace(value, "[redacted]") if len(value) >= _MIN_SECRET_LENGTH else text
+        return redact(text)
+
+
+def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:
+    """Raise NoVerdictError if the agent or a sub-agent failed for a reason other than its behavior."""
+    for turn in turns:
+        if (failure := turn["failure"]) and failure["reason"] not in _AGENT_FAULTS:
+            raise NoVerdictError(f"{failure['message']} ({failure['reason']})", failure["hint"])
+        for call in turn["calls"]:
+            if "turn" in call:
+                _require_verdict([call["turn"]])
+            elif (
+                call["kind"] in ("shared", "dedicated")
+                and call["status"] == "failed"
+                and call["arguments"]["task"]
+            ):
+                raise NoVerdictError(f"the sub-agent `{call['name']}` failed: {call['result']}")

@@ -1,0 +1,250 @@
+"""Match a project's test cases with their transcripts, and decide which transcripts are current."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, Final, Literal
+
+from pydantic import ValidationError
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import text_digest
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import ReadError
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.manifests.agent_tests import (
+    TRANSCRIPT_DIRECTORY,
+    CaseSpec,
+    DatasetSpec,
+    Transcript,
+    file_name,
+)
+from kagent_render.manifests.paths import TEST_DIRECTORY
+from kagent_render.pipeline.disk import DiskOutput, write_files
+from kagent_render.pipeline.results import AgentResult, RootReport
+
+_RERUN: Final = "run `kagent-apply test`, and commit the transcripts"
+_FORMAT_HINT: Final = "run `kagent-apply test --schema` to see the format"
+_STALE: Final = {
+    "missing": "has no valid transcript",
+    "stale": "has not run since it or its agent changed",
+    "other model": "last ran with another model than the agent's",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class AgentCase:
+    """A test case and its latest transcript.
+
+    Attributes:
+        agent: The agent's name for messages. `pair` is its `namespace/harness/template`.
+        field: The case's place in `document`.
+        evaluators: The evaluators of the case and of its file, by their place in `document`.
+        digest: What a current transcript records. Empty if the agent does not compile.
+        path: The transcript's file, relative to the project. `text` is its content.
+    """
+
+    agent: str
+    pair: str
+    spec: CaseSpec
+    document: Document
+    field: FieldPath
+    evaluators: Mapping[FieldPath, Any]
+    digest: str
+    path: str
+    text: str
+    transcript: Transcript | None
+
+    @property
+    def state(self) -> Literal["missing", "stale", "other model", "failed", "passed"]:
+        """What the transcript says about the case as it is now."""
+        if self.transcript is None:
+            return "missing"
+        if not self.digest or self.transcript.digest != self.digest:
+            return "stale"
+        return (
+            "other model" if self.transcript.other_model else "passed" if self.transcript.passed else "failed"
+        )
+
+    def error(self, field: FieldPath, message: str, hint: str | None) -> Diagnostic:
+        """Return a `TestInvalid` error at a field of the case's file."""
+        return _invalid(self.document, field, message, hint)
+
+
+class AgentTests:
+    """The test cases of a compiled project.
+
+    Attributes:
+        cases: The valid cases, by the path of their transcript.
+        errors: The problems in test files.
+        orphans: The transcripts that belong to no case. Empty if there are errors.
+    """
+
+    def __init__(self, report: RootReport) -> None:
+        self.cases: dict[str, AgentCase] = {}
+        self.errors: list[Diagnostic] = []
+        self._report, self._files, self._names = report, report.root.files, report.names
+        listing = self._files.files(TEST_DIRECTORY)
+        for path in (*(it.path for it in listing.unreadable), *(it.path for it in listing.skipped)):
+            self._reject(path, "the path is unreadable or a link", "use a regular file")
+        for path in (it for it in listing.paths if it.endswith((".yaml", ".yml"))):
+            self._read_file(path)
+        saved = () if self.errors else self._files.files(TRANSCRIPT_DIRECTORY).paths
+        self.orphans = [it for it in saved if it.endswith(".yaml") and it not in self.cases]
+
+    def warnings(self) -> Iterator[Diagnostic]:
+        """Yield a warning for each invalid file, and each transcript that is not current or has failed."""
+        found = list(self.errors)
+        for case in (it for it in self.cases.values() if it.digest and it.state != "passed"):
+            subject = f"the test `{case.spec.name}` of `{case.agent}`"
+            if case.state == "failed":
+                hint = f"read `{case.path}`, fix the agent or the test, and run `kagent-apply test`"
+                found.append(
+                    replace(case.error(case.field, f"{subject} failed", hint), reason=Reason.TEST_FAILED)
+                )
+            else:
+                stale = case.error(case.field, f"{subject} {_STALE[case.state]}", _RERUN)
+                found.append(replace(stale, reason=Reason.TRANSCRIPT_STALE))
+        for path in self.orphans:
+            message, source = "this transcript belongs to no test", SourcePosition(path, 1, 1)
+            found.append(Diagnostic(Reason.TRANSCRIPT_STALE, message, hint=_RERUN, source=source))
+        return (replace(it, severity=Severity.WARNING) for it in found)
+
+    def write(self, path: str, text: str | None) -> None:
+        """Replace a file below `.kagent/` atomically, or delete it if `text` is None. Follow no links.
+
+        Raises:
+            RenderError: The file cannot be written.
+        """
+        top, _, inner = path.partition("/")
+        with DiskOutput(self._report.root.directory, top) as output:
+            if text is None:
+                output.remove(inner)
+            else:
+                write_files({inner: text.encode(errors="replace")}, [inner], output)
+
+    def _reject(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
+        source = SourcePosition(path, line, column)
+        self.errors.append(Diagnostic(Reason.TEST_INVALID, message, hint=hint, source=source))
+
+    def _read_file(self, path: str) -> None:
+        try:
+            documents = read_yaml(self._files.read(path))
+        except ReadError as error:
+            self._reject(path, str(error), "check its size and permissions")
+        except YAMLInvalidError as error:
+            self._reject(
+                path, f"invalid YAML: {error.message}", "correct the syntax", error.line, error.column
+            )
+        else:
+            if len(documents) == 1 and isinstance(documents[0].value, dict):
+                self._add_cases(Document(path, documents[0].value, documents[0].locator))
+            else:
+                self._reject(path, "expected one document with `name` and `cases`", _FORMAT_HINT)
+
+    def _add_cases(self, document: Document) -> None:
+        try:
+            dataset = DatasetSpec.model_validate(document.value)
+        except ValidationError as invalid:
+            self.errors += (
+                _invalid(document, it["loc"], f"`{it['loc'][-1]}`: {it['msg']}", _FORMAT_HINT)
+                for it in invalid.errors()
+            )
+            return
+        if (agent := self._find_agent(document, dataset.name)) is None:
+            return
+        name = self._names.format(agent.pair)
+        lock = agent.build_lock() if agent.build_lock else None
+        view = _describe_model_input(lock) if isinstance(lock, Lock) else None
+        directory = "/".join([TRANSCRIPT_DIRECTORY, *map(file_name, name.split("/"))])
+        for index, spec in enumerate(dataset.cases):
+            field, path = ("cases", index), f"{directory}/{file_name(spec.name)}.yaml"
+            if other := self.cases.get(path):
+                message = (
+                    f"this case would share a transcript with `{other.spec.name}` in `{other.document.path}`"
+                )
+                self.errors.append(_invalid(document, (*field, "name"), message, "rename one of them"))
+                continue
+            evaluators: dict[FieldPath, Any] = {
+                (*owner, "evaluators", number): it
+                for owner, group in ((field, spec.evaluators), ((), dataset.evaluators))
+                for number, it in enumerate(group)
+            }
+            content = [view, spec.model_dump(exclude={"metadata"}, exclude_defaults=True), dataset.evaluators]
+            digest = text_digest(json.dumps(content, sort_keys=True)) if view else ""
+            self.cases[path] = AgentCase(
+                name,
+                str(agent.pair),
+                spec,
+                document,
+                field,
+                evaluators,
+                digest,
+                path,
+                *self._read_transcript(path),
+            )
+
+    def _find_agent(self, document: Document, name: str) -> AgentResult | None:
+        agents = self._report.pairs
+        found = [it for it in agents if name in (str(it.pair), f"{it.pair.namespace}/{it.pair.template}")]
+        if len(found) == 1:
+            return found[0]
+        near = suggest(name, [self._names.format(it.pair) for it in agents])
+        message, hint = (
+            f"there is no agent `{name}`",
+            f"did you mean `{near}`?" if near else "write `NAMESPACE/NAME`",
+        )
+        if found:
+            message, hint = (
+                f"`{name}` matches {len(found)} agents",
+                f"add the Harness, as in `{found[0].pair}`",
+            )
+        self.errors.append(_invalid(document, ("name",), message, hint))
+        return None
+
+    def _read_transcript(self, path: str) -> tuple[str, Transcript | None]:
+        with suppress(ReadError, YAMLInvalidError, ValueError):
+            data = self._files.read(path)
+            (document,) = read_yaml(data)
+            return data.decode(), Transcript.model_validate(document.value)
+        return "", None
+
+
+def _invalid(document: Document, field: FieldPath, message: str, hint: str | None) -> Diagnostic:
+    return replace(document.diagnostic(Reason.TEST_INVALID, field, message, hint=hint), object=None)
+
+
+def _describe_model_input(lock: Lock) -> list[str]:
+    """List the parts of a lock that can change what the agent's models see or answer.
+
+    Labels, images, the addresses of MCP servers and other deployment settings are left out.
+    """
+    fields = [
+        (it.path, name, digest)
+        for it in lock.templates
+        for name, digest in it.fields.items()
+        if name.removeprefix("declarative.").startswith(("tools", "outputSchema"))
+    ]
+    has_schema_file = any(name == "outputSchemaFrom" for _, name, _ in fields)
+    kinds = ("ModelConfig", "ConfigMap") if has_schema_file else ("ModelConfig",)
+    parts = [
+        (lock.harness.variant, lock.harness.fields.get(lock.harness.variant)),
+        *fields,
+        *((it.path, it.description) for it in lock.templates if it.path),
+        *((it.path, it.isolation, it.description) for it in lock.bindings),
+        *((it.path, it.digest) for it in lock.prompts),
+        *((it.digest, sorted(it.used_by)) for it in lock.inputs if it.kind in kinds),
+        *((it.server, it.digest, sorted(it.used_by)) for it in lock.pins),
+        *(
+            (it.path, it.name, it.digest or dict(each.source))
+            for each in lock.artifacts
+            for it in each.skills
+        ),
+    ]
+    return sorted(json.dumps(it, sort_keys=True) for it in parts)

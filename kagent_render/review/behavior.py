@@ -1,0 +1,56 @@
+"""Compare the test transcripts of two versions of a project.
+
+A pull request can forge a transcript, so nothing here affects whether a review is widening.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
+from kagent_render.pipeline.results import RootReport
+from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.model import CaseChange
+from kagent_render.review.snapshot import RootSnapshot
+from kagent_render.review.textdiff import unified_diff
+
+_STATUSES = {"passed": "passes", "failed": "fails", "other model": "ran with another model"}
+
+
+def compare_tests(root: str, before: RootSnapshot | None, after: RootSnapshot | None) -> Iterator[CaseChange]:
+    """Yield each case whose definition, transcript or agent changed."""
+    old, new = _read_cases(before), _read_cases(after)
+    for path in sorted(old.keys() | new.keys()):
+        earlier, case = old.get(path), new.get(path)
+        if case is None:
+            yield CaseChange(root, old[path].agent, old[path].spec.name, "deleted or invalid")
+            continue
+        if earlier and (earlier.digest, earlier.text) == (case.digest, case.text):
+            continue
+        lines = unified_diff(_strip_digest(earlier.text) if earlier else "", _strip_digest(case.text))
+        status, notes = _STATUSES.get(case.state, "not rerun"), []
+        if earlier is None:
+            notes.append("new test")
+        elif _define(earlier) != _define(case):
+            notes.append("the test was edited")
+        if earlier and earlier.transcript and case.state in ("passed", "failed"):
+            if earlier.transcript.passed != (case.state == "passed"):
+                notes.append("passed before" if earlier.transcript.passed else "failed before")
+            notes += [] if lines else ["same transcript"]
+        patch = Patch("", ChangeKind.CHANGED, lines)
+        yield CaseChange(root, case.agent, case.spec.name, status, ", ".join(notes), patch)
+
+
+def _read_cases(side: RootSnapshot | None) -> dict[str, AgentCase]:
+    if side is None or side.run is None:
+        return {}
+    return AgentTests(RootReport(side.root, side.run.agents, (), ())).cases
+
+
+def _define(case: AgentCase) -> object:
+    return case.spec.inputs, case.spec.expected_output, list(case.evaluators.values())
+
+
+def _strip_digest(text: str) -> str:
+    return re.sub(r"\A#.*\ndigest: .*\n", "", text)
