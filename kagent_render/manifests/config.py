@@ -287,6 +287,7 @@ class EntryPoint:
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
         texts: The YAML of all objects, if a program built them.
+        resources: The inputs whose objects kustomize or the deployer includes.
     """
 
     kind: str
@@ -299,3 +300,4 @@ class EntryPoint:
     values: tuple[str, ...] = ()
     substitutes: bool = False
     texts: tuple[str, ...] = ()
+    resources: frozenset[str] = frozenset()

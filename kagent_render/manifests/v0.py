@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, translate_fields
 from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import as_mapping, get_field, get_list, walk_fields
@@ -25,6 +26,14 @@ FIRST_VERSION: Final = f"{OLD_GROUP}/v1alpha1"
 DECLARATIVE: Final[FieldPath] = ("spec", "declarative")
 DEFAULT_MODEL: Final = "default-model-config"
 """The ModelConfig that kagent 0.x uses for an Agent that names none."""
+
+NOT_FOUND: Final = {
+    "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
+    "ConfigMap": Reason.CONFIG_MAP_NOT_FOUND,
+    "Agent": Reason.TEMPLATE_NOT_FOUND,
+    **dict.fromkeys(("RemoteMCPServer", "MCPServer", "Service"), Reason.MCP_SERVER_NOT_FOUND),
+}
+"""The reason code for a missing object of each kind that a `v1alpha2` Agent can use."""
 
 _REFERENCE: Final = {"name": str, "namespace": str, "kind": str, "apiGroup": str}
 _VALUES: Final = [{"name": str, "value": str, "valueFrom": dict}]
@@ -189,6 +198,12 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
             location = skill if key == "refs" else next(filter(None, parts), "")
             name = re.sub(r"[:@].*|\.(git|zip|tgz|tar\.gz)$", "", posixpath.basename(location))
             yield ("spec", "skills", key, index), get_field(skill, "name") or name, skill
+
+
+def merge_headers(server_spec: Any, tool: Any) -> list[Any]:
+    """Return a server's `headersFrom`, with those of an entry of `tools` added or replacing by name."""
+    headers = (*get_list(server_spec, "headersFrom"), *get_list(tool, "headersFrom"))
+    return list({str(get_field(it, "name")): it for it in headers}.values())
 
 
 def service_server_spec(server: Document, host: str) -> dict[str, Any] | None:

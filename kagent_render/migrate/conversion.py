@@ -17,9 +17,11 @@ from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.v0 import (
     DECLARATIVE,
+    NOT_FOUND,
     OLD_GROUP,
     Reference,
     list_references,
+    merge_headers,
     service_server_spec,
 )
 from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter, server_key
@@ -29,12 +31,6 @@ from kagent_render.migrate.objects import Build, Catalog, SourceObject
 from kagent_render.migrate.rewrite import add_styles
 
 _DEPENDENCIES: Final = ("ModelConfig", "RemoteMCPServer")
-_NOT_FOUND: Final = {
-    "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
-    "ConfigMap": Reason.CONFIG_MAP_NOT_FOUND,
-    "Agent": Reason.TEMPLATE_NOT_FOUND,
-    **dict.fromkeys(("RemoteMCPServer", "MCPServer", "Service"), Reason.MCP_SERVER_NOT_FOUND),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,12 +146,12 @@ class Conversion:
             return
         for it in (Reference(("metadata", "name"), "Agent", agent.ref.name or ""), *_list_references(agent)):
             definitions = self._catalog.find(build, it.kind, it.name, it.namespace)
-            if it.kind not in _NOT_FOUND:
+            if it.kind not in NOT_FOUND:
                 hint = "use `RemoteMCPServer`, `MCPServer` or `Service`"
                 yield blocked(agent, it.field, f"`{it.kind}` is not a kind of MCP server", hint)
             elif self._find(build, it) is None:
                 yield report_missing(
-                    agent, _NOT_FOUND[it.kind], it.field, it.kind, it.name, namespace=it.namespace
+                    agent, NOT_FOUND[it.kind], it.field, it.kind, it.name, namespace=it.namespace
                 )
             elif any(other.value != definitions[0][1].value for _, other in definitions):
                 places = " and ".join(f"`{other.entrypoint or other.path}`" for _, other in definitions)
@@ -270,10 +266,7 @@ class Conversion:
                 hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
                 raise BlockedError(blocked(agent, it.field, f"Service `{it.name}` has no MCP port", hint))
             if headers:
-                merged = {
-                    str(get_field(each, "name")): each for each in (*get_list(spec, "headersFrom"), *headers)
-                }
-                spec["headersFrom"] = list(merged.values())
+                spec["headersFrom"] = merge_headers(spec, tool)
             if it.kind == "ModelConfig":
                 yield (it.kind, it.name, f"{it.name}-v1"), spec
             else:

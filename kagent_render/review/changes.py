@@ -155,6 +155,11 @@ class Change:
         return self.effect == "widens"
 
 
+def widening(topic: Topic, name: str, kind: ChangeKind = ChangeKind.CHANGED, note: str = "") -> Change:
+    """Create a change that counts as widening because its effect is unknown."""
+    return Change(topic, "", name, kind, Effect.WIDENS, None, None, note=note)
+
+
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:
     """Compare an agent's old and new properties, and return the differences, widening ones first.
 

@@ -27,12 +27,11 @@ from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_primary, walk_strings
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.changes import Change, ChangeKind, Patch, widening
 from kagent_render.review.facts import REDACTED, flatten, key_by_name
 from kagent_render.review.hidden import reveal
 from kagent_render.review.references import ObjectIndex, Reference, find_chart_settings, list_references
 from kagent_render.review.textdiff import redact_lines
-from kagent_render.review.topics import Effect
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import BuildError, parse_built, split_stream, with_default_namespace
 from kagent_render.sources.checkout import parent_paths, resolve_path
@@ -54,6 +53,12 @@ _DEPLOYER_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDiff
 _NAMES_AN_OBJECT: Final = re.compile(
     r"(?:^|\.)(?:key|name|kind|property|secretKey|secretName|\w+Secret(?:Key)?)$"
 )
+_widening = partial(widening, topics.DEPENDENCY)
+
+_Copies = tuple[tuple[str, Document], ...]
+"""The copies of an object, each with a place: its file, or something that includes or builds it."""
+_INCLUDED: Final = "included by: "
+_BUILT: Final = "built by: "
 
 
 class Dependencies:
@@ -170,9 +175,8 @@ class Dependencies:
 
 def _build(finder: Finder, paths: set[str]) -> Builder:
     builder = Builder(finder, lambda plan: plan.path in paths)
-    outermost = finder.outermost(finder.all_candidates) if paths else []
-    for candidate in filter(builder.leads_to_input, outermost):
-        builder.add(candidate, outermost)
+    for candidate in filter(builder.leads_to_input, finder.tops if paths else ()):
+        builder.add(candidate, finder.tops)
     return builder
 
 
@@ -234,34 +238,34 @@ class _Version:
             {*finder.manifests, *(path for it in finder.all_candidates for path in it.plan.resources)}
         )
         self._written = dict.fromkeys(it for path in paths for it in read(path))
-        built: list[Document] = []
+        self._built: dict[Document, str] = {}
+        self._joined: list[EntryPoint] = []
         for entry in entrypoints:
+            self._joined += [] if entry.texts else [entry]
             for text in entry.texts:
                 with suppress(BuildError):
-                    built += parse_built(text, entry.label)
-        self._index = ObjectIndex([*self._written, *built])
+                    self._built |= dict.fromkeys(parse_built(text, entry.label), entry.label)
+        self._index = ObjectIndex([*self._written, *self._built])
         self._chart = self._follow(find_chart_settings(self._index, finder.checkout))
         self._deployers = [
             (it, finder.reach(it))
             for it in finder.all_candidates
             if it.deployer and not finder.is_foreign(it)
         ]
+        self._tops = [(it.path, finder.reach(it)) for it in finder.tops]
         self._unbuilt = {path for it in finder.all_candidates if it.plan.errors for path in it.plan.resources}
         self._find_source = cache(lambda it: self._follow(self._describe_source(it)))
+        self._locate = cache(lambda document: tuple(self._list_places(document)))
         self._find = cache(lambda reference: self._follow(self._index.find(reference)))
 
     def collect(
         self, project: _Project, base: _Project, agents: Sequence[Document], used: Sequence[Document]
-    ) -> defaultdict[str, tuple[Document, ...]]:
+    ) -> defaultdict[str, _Copies]:
         """Return all copies of each uncompiled object that an agent depends on, by kind and name.
 
         `used` has the objects that the agent uses in the head, so a reference that it drops is not a change.
         """
-        found, paths = list(self._chart), {project.to_repository(it.path) for it in used}
-        reviewed = project.files | base.files
-        for candidate, reach in self._deployers:
-            if not paths.isdisjoint(reach):
-                found += self._find_source(candidate)
+        found, reviewed = list(self._chart), project.files | base.files
         for reference in (it for document in used for it in project.references(document)):
             direct = self._index.find(reference)
             if reference.is_compiled and any(is_primary(it) or it.ref.kind == "ConfigMap" for it in direct):
@@ -273,10 +277,32 @@ class _Version:
                 found += (it for it in copies if not is_known or it.path in self._unbuilt)
             else:
                 found += self._find(reference)
-        objects: defaultdict[str, tuple[Document, ...]] = defaultdict(tuple)
+        paths = {
+            *(project.to_repository(it.path) for it in used),
+            *(it.path for it in found if it in self._written),
+        }
+        for candidate, reach in self._deployers:
+            if not paths.isdisjoint(reach):
+                found += self._find_source(candidate)
+        objects: defaultdict[str, _Copies] = defaultdict(tuple)
         for it in dict.fromkeys(found):
-            objects[_title(it)] += (it,)
+            objects[_title(it)] += self._locate(it)
         return objects
+
+    def _list_places(self, document: Document) -> Iterator[tuple[str, Document]]:
+        """Yield the places of an object, so that it also changes if it starts or stops being deployed."""
+        if document in self._built:
+            yield _BUILT + self._built[document], document
+            return
+        yield document.path, document
+        yield from ((_INCLUDED + path, document) for path, reach in self._tops if document.path in reach)
+        # kustomize does not run if it would only join files, and its result would lack a Secret's digest.
+        built = replace(
+            document, value={key: it for key, it in document.value.items() if key != "secretValues"}
+        )
+        for entry in self._joined if document in self._written else ():
+            if document.path in entry.resources:
+                yield _BUILT + entry.label, built
 
     def _follow(self, documents: Iterable[Document]) -> list[Document]:
         found = list(documents)
@@ -335,8 +361,11 @@ def _content(document: Document) -> Any:
     return value
 
 
-def _compare(name: str, before: Sequence[Document], after: Sequence[Document]) -> Change | None:
-    old, new = ([(it.path, _content(it)) for it in side] for side in (before, after))
+def _compare(name: str, before: _Copies, after: _Copies) -> Change | None:
+    old, new = ([(place, _content(it)) for place, it in side] for side in (before, after))
+    old_places, new_places = (
+        {it for it, _ in side if it.startswith((_INCLUDED, _BUILT))} for side in (old, new)
+    )
     # A copy that only moves to another file is unchanged, but two files that swap their content are not.
     removed, added = (
         [
@@ -346,11 +375,14 @@ def _compare(name: str, before: Sequence[Document], after: Sequence[Document]) -
         ]
         for side, other in ((old, new), (new, old))
     )
-    if not removed and not added:
+    if not removed and not added and old_places == new_places:
         return None
-    # If only one version is built, compare the result with the manifest.
-    old_lines = _list_lines(removed or [it for _, it in old[:1]])
-    new_lines = _list_lines(added or [it for _, it in new[:1]])
+    # If only one version has a copy, compare it with the manifest.
+    old_lines = _list_lines(removed or [it for _, it in old[:1] if added])
+    new_lines = _list_lines(added or [it for _, it in new[:1] if removed])
+    if before and after:
+        old_lines |= {it: it for it in sorted(old_places)}
+        new_lines |= {it: it for it in sorted(new_places)}
     lines = [f"-{shown}" for line, shown in old_lines.items() if line not in new_lines]
     lines += [f"+{shown}" for line, shown in new_lines.items() if line not in old_lines]
     kind = ChangeKind.CHANGED if before and after else ChangeKind.ADDED if after else ChangeKind.REMOVED
@@ -370,7 +402,3 @@ def _list_lines(values: Iterable[Any]) -> dict[str, str]:
             name = "" if _NAMES_AN_OBJECT.search(name) else name.rpartition(".")[2]
             lines[f"{field}: {line}"] = f"{field}: {REDACTED if may_be_credential(name, value) else shown}"
     return lines
-
-
-def _widening(name: str, kind: ChangeKind, note: str) -> Change:
-    return Change(topics.DEPENDENCY, "", name, kind, Effect.WIDENS, None, None, note=note)

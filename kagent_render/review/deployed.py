@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import posixpath
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 
 from kagent_render.common.diagnostics.reasons import Reason
@@ -22,9 +22,8 @@ from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.guards import index_objects
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.changes import Change, ChangeKind, widening
 from kagent_render.review.model import Subject, SubjectType
-from kagent_render.review.topics import Effect, Topic
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.deployers import read_as_kustomizations
 from kagent_render.sources.overlays import Kustomizations, Overlay
@@ -113,7 +112,7 @@ def find_unexplained_output(
     if old and old != new and head.entries(old):
         # The deployer may still point here, and no later review will look at this directory.
         note = "no project renders to this directory any more; delete the directory"
-        changes[None].append(_widening(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
+        changes[None].append(widening(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
     if after and new:
         for owner, change in _check_files(base, head, new, after):
             changes[owner].append(change)
@@ -121,16 +120,19 @@ def find_unexplained_output(
 
 
 def find_changed_overlays(
-    base: Kustomizations, head: Kustomizations, before: RootRun | None, after: RootRun
+    base: Callable[[], Kustomizations],
+    head: Callable[[], Kustomizations],
+    before: RootRun | None,
+    after: RootRun,
 ) -> Iterator[Change]:
     """Report new or edited kustomizations in the repository that modify a project's rendered objects."""
-    new = _list_overlays(head, after)
-    old = _list_overlays(base, before) if new and before else set()
+    new = set() if after.config.locks_only else _list_overlays(head(), after)
+    old = _list_overlays(base(), before) if new and before else set()
     existing = {(it.path, it.field) for it in old}
     note = "this overlay changes an agent after it is compiled; make the change in the source manifest"
     for path, field in sorted({(it.path, it.field) for it in new - old}):
         kind = ChangeKind.CHANGED if (path, field) in existing else ChangeKind.ADDED
-        yield _widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
+        yield widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
 
 
 def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]:
@@ -155,14 +157,14 @@ def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRu
     note = "this submodule may define agents; check it out, or exclude it in spec.sources"
     for entry in head.skipped:
         if entry.commit and entry.path in unread and entry not in base.skipped:
-            yield _widening(topics.OTHER, entry.path, ChangeKind.CHANGED, note)
+            yield widening(topics.OTHER, entry.path, ChangeKind.CHANGED, note)
 
 
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     """Report directories that kagent-apply would serve although they have no source manifests to review."""
     for root in head.branch_roots():
         note = "this file belongs on an output branch; here it makes kagent-apply serve unreviewed output"
-        change = _widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
+        change = widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 
 
@@ -176,8 +178,4 @@ def _check_files(
         info, old, new = classify_path(path[len(directory) + 1 :]), base.read(path), head.read(path)
         if new is None or old != new:
             kind = ChangeKind.ADDED if old is None else ChangeKind.CHANGED
-            yield info.owner if info else None, _widening(topics.UNEXPLAINED, path, kind)
-
-
-def _widening(topic: Topic, name: str, kind: ChangeKind, note: str = "") -> Change:
-    return Change(topic, "", name, kind, Effect.WIDENS, None, None, note=note)
+            yield info.owner if info else None, widening(topics.UNEXPLAINED, path, kind)

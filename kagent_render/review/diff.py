@@ -5,7 +5,9 @@ from __future__ import annotations
 import dataclasses
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 
 from kagent_render.common.diagnostics.model import AgentNames, PairRef
@@ -86,13 +88,13 @@ def diff_revisions(
         branch = _make_side(SideRef(output_branch, commit), options).files.reader
     roots = list(_match_roots(before, after, assume_roots))
     kustomizations = (
-        before.files.kustomizations(old for old, _ in roots if old),
-        after.files.kustomizations(new for _, new in roots if new),
+        cache(lambda: before.files.kustomizations(old for old, _ in roots if old)),
+        cache(lambda: after.files.kustomizations(new for _, new in roots if new)),
     )
     all_roots = open_roots_at(after.options, after.files.roots(), after.files.reader)
     all_roots += (new for _, new in roots if new and new.assumed is not None)
-    with open_render_cache(enabled=options.uses_render_cache) as cache:
-        overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots, cache)
+    with open_render_cache(enabled=options.uses_render_cache) as builds:
+        overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots, builds)
         builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
         for old, new in roots:
             builder.add_root(old, new)
@@ -155,7 +157,7 @@ def _resolve_revision(directory: Path, revision: str) -> str:
     try:
         return resolve_commit_id(directory, revision)
     except RepositoryError as error:
-        raise RenderError(printable(str(error)), _fetch_hint(revision)) from None
+        raise RenderError(printable(str(error)), _missing_revision_hint(directory, revision)) from None
 
 
 def _resolve_merge_base(directory: Path, first: str, second: str) -> SideRef:
@@ -166,7 +168,12 @@ def _resolve_merge_base(directory: Path, first: str, second: str) -> SideRef:
         raise RenderError(printable(str(error)), hint) from None
 
 
-def _fetch_hint(revision: str) -> str:
+def _missing_revision_hint(directory: Path, revision: str) -> str:
+    other_default = {"main": "master", "master": "main"}.get(revision)
+    for similar in filter(None, (f"origin/{revision}", other_default)):
+        with suppress(RepositoryError):
+            resolve_commit_id(directory, similar)
+            return f"did you mean `{printable(similar)}`?"
     remote, _, branch = revision.partition("/")
     arguments = f"{remote} {branch}" if remote in ("origin", "upstream") and branch else f"origin {revision}"
     return f"run `git fetch {printable(arguments)}`, or set `fetch-depth: 0` in actions/checkout"
@@ -210,7 +217,7 @@ class _ReviewBuilder:
 
     base: _Side
     head: _Side
-    kustomizations: tuple[Kustomizations, Kustomizations]
+    kustomizations: tuple[Callable[[], Kustomizations], Callable[[], Kustomizations]]
     overlays: UncompiledOverlays
     output_branch: Reader | None
     progress: Progress

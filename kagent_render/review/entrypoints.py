@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -27,9 +27,8 @@ from kagent_render.manifests.objects import (
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.changes import Change, ChangeKind, widening
 from kagent_render.review.dependencies import Dependencies
-from kagent_render.review.topics import Effect
 from kagent_render.review.unverified import UnverifiedEdits
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import with_default_namespace
@@ -38,6 +37,8 @@ from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.parsing import mentions_primary_group
 from kagent_render.sources.releases import Release, find_releases
+
+_widening = partial(widening, topics.ENTRY_POINT)
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
@@ -92,10 +93,6 @@ def _used_objects(documents: Sequence[Document], config_maps: Iterable[str] = ()
     return [it for it in documents if is_primary(it) or (it.ref.kind == "ConfigMap" and it.ref.name in names)]
 
 
-def _widening(name: str, kind: ChangeKind, note: str) -> Change:
-    return Change(topics.ENTRY_POINT, "", name, kind, Effect.WIDENS, None, None, note=note)
-
-
 @dataclass
 class _Compiled:
     """The objects that one or more projects compile, and the repository paths of their input files."""
@@ -140,7 +137,8 @@ class UncompiledOverlays:
         self._roots = roots
         self._outputs = [output_path(it.repo_path, it.config.output) for it in self._roots if it.config]
         self._finder = self._open(head)
-        self.dependencies = Dependencies(self._open(base), self._finder)
+        self._base_finder = self._open(base)
+        self.dependencies = Dependencies(self._base_finder, self._finder)
 
     def find_changes(self, run: RootRun) -> Iterator[Change]:
         """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
@@ -203,7 +201,7 @@ class UncompiledOverlays:
         kagent's controller runs an Agent without a lock. A kustomization that nothing deploys could hide
         one from the review, for example by listing its file as a patch.
         """
-        base, head, project = Checkout(self._base), self._finder.checkout, run.root.checkout
+        base, head, project = self._base_finder.checkout, self._finder.checkout, run.root.checkout
         sources, compiled = compile_filter(run.config.sources), {it.path for it in run.preparation.documents}
         for path in head.files(run.root.repo_path):
             name = project.to_project(path)

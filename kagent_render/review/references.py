@@ -42,6 +42,7 @@ _ADDRESS_FIELD: Final = re.compile("url$|host$|endpoint$")
 _CLUSTER_HOST: Final = re.compile(
     r"(?:\w+://)?([\w-]+)(?:\.([\w-]+)(?:\.svc(?:\.[\w.-]*)?)?)?\.?(?::\d+)?(?:[/?]|$)"
 )
+_CHART_ACCOUNTS: Final = ("kagent-controller", "kagent-tools")
 _KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools)?/?")
 
 
@@ -67,6 +68,9 @@ def list_references(document: Document) -> Iterator[Reference]:
     value, namespace = {it: document.value.get(it) for it in ("spec", "roleRef")}, document.ref.namespace
     if document.ref.group == OLD_GROUP and "Agent" in document.ref.kind and "modelConfig" not in repr(value):
         yield Reference("modelconfig", namespace, "default-model-config", is_compiled=True)
+    if document.ref.group == OLD_GROUP and ("Agent" in document.ref.kind or document.ref.kind == "MCPServer"):
+        # The controller creates a ServiceAccount with the object's name.
+        yield Reference("serviceaccount", namespace, document.ref.name or "")
     for field, text in walk_fields(value):
         keys = [it for it in field if isinstance(it, str)]
         hint = next(it for it in reversed(keys) if it not in ("name", "ref")).lower()
@@ -152,7 +156,9 @@ class ObjectIndex:
 
 
 def find_chart_settings(index: ObjectIndex, checkout: Checkout) -> Iterator[Document]:
-    """Yield whatever installs kagent's chart, such as a HelmRelease, and the values files that it names."""
+    """Yield whatever installs kagent's chart, its values files, and the bindings of its ServiceAccounts."""
+    for name in _CHART_ACCOUNTS:
+        yield from index.find(Reference("serviceaccount", None, name))
     for document in index.documents:
         directory, name = posixpath.split(document.path)
         if name == CHART_FILE:

@@ -157,6 +157,7 @@ class Builder:
                 " ".join([deployer.origin, *sorted(result.undeployed_variables)]) if deployer else "",
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
                 texts=tuple(result.texts),
+                resources=frozenset(map(self._checkout.to_project, plan.resources)),
             )
         )
         return documents

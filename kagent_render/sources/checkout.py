@@ -18,6 +18,7 @@ from kagent_render.manifests.objects import as_yaml, unwrap_lists
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART_FILE: Final = "Chart.yaml"
+_MAX_KEPT_BYTES: Final = 64 * 1024
 
 
 def is_kustomization(path: str) -> bool:
@@ -68,6 +69,7 @@ class Checkout:
         self.builds: BuildCache | None = None
         self._project = project
         self._repository = repository or project
+        self._small_files: dict[str, bytes] = {}
         self._documents: dict[str, list[Document]] = {}
 
     def to_repository(self, path: str) -> str:
@@ -80,8 +82,12 @@ class Checkout:
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file, or raise `ReadError`. Symbolic links are not followed."""
-        reader, inner = self._locate(path)
-        return reader.read(inner, limit)
+        if (data := self._small_files.get(path)) is None or len(data) > limit:
+            reader, inner = self._locate(path)
+            data = reader.read(inner, limit)
+            if len(data) <= _MAX_KEPT_BYTES:
+                self._small_files[path] = data
+        return data
 
     def read_source(self, path: str) -> bytes:
         """Return the content of a file, given its path relative to the project, or raise `ReadError`."""

@@ -12,6 +12,7 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache, lru_cache
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
@@ -339,21 +340,26 @@ def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> 
 
     `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
     """
-    from dulwich.ignore import IgnoreFilter
-
     files = sorted((it for it in paths if posixpath.basename(it) == ".sourceignore"), key=len, reverse=True)
     texts = [("", ignore.encode()), *((posixpath.dirname(it), checkout.peek(it)) for it in files)]
     rules = [
-        (at, [it for it in map(bytes.strip, text.splitlines()) if it and it[:1] != b"#"])
+        (at, tuple(it for it in map(bytes.strip, text.splitlines()) if it and it[:1] != b"#"))
         for at, text in texts
     ]
-    rules = [it for it in rules if it[1]] or [("", _FLUX_IGNORED_BY_DEFAULT.encode().split())]
-    filters = [(directory, IgnoreFilter(patterns)) for directory, patterns in rules]
+    defaults = (("", tuple(_FLUX_IGNORED_BY_DEFAULT.encode().split())),)
+    return _compile_ignore_rules(tuple(it for it in rules if it[1]) or defaults)
+
+
+@lru_cache(maxsize=8)  # Matching is slow, and a review reads the same rules several times.
+def _compile_ignore_rules(rules: tuple[tuple[str, tuple[bytes, ...]], ...]) -> Callable[[str], bool]:
+    from dulwich.ignore import IgnoreFilter
+
+    filters = [(directory, cache(IgnoreFilter(patterns).is_ignored)) for directory, patterns in rules]
 
     def is_ignored(path: str) -> bool:
         verdicts = (
-            patterns.is_ignored(it[len(directory) :].lstrip("/"))
-            for directory, patterns in filters
+            match(it[len(directory) :].lstrip("/"))
+            for directory, match in filters
             for it in (path, *(f"{parent}/" for parent in parent_paths(path) if parent != directory))
             if it != "/" and is_within(it, directory)
         )

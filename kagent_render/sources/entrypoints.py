@@ -227,6 +227,11 @@ class Finder:
         return [it for path in self.build_files for it in self.candidates(path)]
 
     @cached_property
+    def tops(self) -> list[Candidate]:
+        """The candidates of the whole repository that no other one includes."""
+        return self.outermost(self.all_candidates)
+
+    @cached_property
     def build_files(self) -> list[str]:
         """The files of the whole repository that may define a kustomization, deployer or Helm release."""
         return [

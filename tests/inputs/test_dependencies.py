@@ -191,6 +191,49 @@ def test_change_to_a_dependency_widens_with_a_diff(repo: Repository, target: str
         assert line in str(changes[name]["patches"]), name
 
 
+DELETE = {"patch": yaml.safe_dump(release() | {"$patch": "delete"})}
+BINDING = resource("ClusterRoleBinding", "admin") | ADMIN
+DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
+    "unlisted": (
+        {"infra/kustomization.yaml": {"resources": INFRA["resources"][1:]}},
+        "HelmRelease kagent",
+        "-included by: cluster/infra.yaml",
+    ),
+    "deleted by a patch": (
+        {"infra/kustomization.yaml": {**INFRA, "patches": [DELETE]}},
+        "HelmRelease kagent",
+        "-built by: cluster/infra.yaml (infra)",
+    ),
+    "newly listed": (
+        {"infra/kustomization.yaml": {"resources": [*INFRA["resources"], "orders.yaml"]}},
+        "Deployment orders",
+        "+included by: cluster/infra.yaml",
+    ),
+    "from another source": (
+        {"cluster/infra.yaml": flux("./infra", "infra", sourceRef={"kind": "GitRepository", "name": "fork"})},
+        "Kustomization infra",
+        "+spec.sourceRef.name: fork",
+    ),
+    **{
+        f"role for {name}": (
+            {
+                "a.yaml": BINDING
+                | {"subjects": [{"kind": "ServiceAccount", "name": name, "namespace": "shop"}]}
+            },
+            "ClusterRoleBinding admin",
+            "+roleRef.name: admin",
+        )
+        for name in ("clerk", "kagent-tools")
+    },
+}
+
+
+@pytest.mark.parametrize("case", DEPLOYMENTS)
+def test_change_to_what_is_deployed_widens(repo: Repository, case: str) -> None:
+    edit, name, line = DEPLOYMENTS[case]
+    assert line in str(review(repo, "kagent/v0", edit)[name]["patches"])
+
+
 @pytest.mark.parametrize("target", PROJECTS)
 def test_prompts_and_unrelated_objects_pass(repo: Repository, target: str) -> None:
     agents = yaml.safe_dump_all(PROJECTS[target]).replace("Help.", "Assist.")

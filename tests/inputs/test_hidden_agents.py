@@ -50,6 +50,23 @@ def test_build_has_no_annotations_that_the_deployer_lacks(repo: Repository) -> N
     assert "name: admin" in repo.render()
 
 
+@pytest.mark.parametrize("version", ["v1", "render.kagent.dev/v1alpha1"])
+def test_transformer_in_a_list_cannot_pass(repo: Repository, version: str) -> None:
+    transformer = {"apiVersion": "builtin", "kind": "PatchTransformer", "metadata": {"name": "settings"}}
+    items = [transformer | patch("apiKeySecret", "admin")]
+    repo.write({"kagent-render.yaml": config(target="kagent/v1")})
+    repo.commit()
+    repo.write(
+        {
+            "base/kustomization.yaml": {"resources": ["agents.yaml"], "transformers": ["list.yaml"]},
+            "base/list.yaml": {"apiVersion": version, "kind": "List", "items": items},
+        }
+    )
+    result = repo.run("diff", "--fail-on", "widening")
+    assert result.status == 1
+    assert "BuildUnsupported" in {it["reason"] for it in result.json["diagnostics"]}
+
+
 @pytest.mark.parametrize("key", ["!!merge other", "!<!!merge> other", "!<!!merge> <<"])
 def test_merge_that_only_kustomize_would_apply_is_rejected(repo: Repository, key: str) -> None:
     repo.write({"new.yaml": f"{key}: {json.dumps(yaml.safe_load(AGENT))}"})

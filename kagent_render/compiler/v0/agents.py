@@ -24,11 +24,6 @@ from kagent_render.manifests.hub import McpServer
 from kagent_render.manifests.objects import as_mapping, get_field, get_list, is_foreign_agent
 from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
 
-_NOT_FOUND: Final = {
-    "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
-    "ConfigMap": Reason.CONFIG_MAP_NOT_FOUND,
-    **dict.fromkeys(("Agent", "SandboxAgent"), Reason.TEMPLATE_NOT_FOUND),
-}
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 FindService = Callable[[str, str], Document | None]
@@ -171,10 +166,15 @@ def read_server(document: Document) -> McpServer | None:
     ref, spec = document.ref, document.value.get("spec")
     if ref.kind in ("MCPServer", "Service"):
         spec = v0.service_server_spec(document, f"{ref.name}.{ref.namespace}")
-    metadata = {"name": ref.name, "namespace": ref.namespace}
-    value = {"apiVersion": v0.OLD_VERSION, "kind": "RemoteMCPServer", "metadata": metadata, "spec": spec}
-    server = decode_document(replace(document, value=value)).resource
+    server = decode_as(document, "RemoteMCPServer", ref.namespace, ref.name, spec)
     return server if isinstance(server, McpServer) else None
+
+
+def decode_as(source: Document, kind: str, namespace: str | None, name: str | None, spec: Any) -> object:
+    """Decode a model or server that is derived from `source`. Return None if it is invalid."""
+    metadata = {"name": name, "namespace": namespace}
+    value = {"apiVersion": v0.OLD_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
+    return decode_document(replace(source, value=value)).resource
 
 
 def _check_agent(agent: Document) -> Iterator[Diagnostic]:
@@ -275,7 +275,7 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
             yield from (replace(it, severity=Severity.WARNING) for it in unknown)
     for use in (it for it in uses if not it.definitions and it.kind != "Secret"):
         namespace, _, name = use.name.rpartition("/")
-        reason = _NOT_FOUND.get(use.kind, Reason.MCP_SERVER_NOT_FOUND)
+        reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
         yield replace(
             missing, message=f"{missing.message}; only its name is locked", severity=Severity.WARNING

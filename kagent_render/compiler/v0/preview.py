@@ -10,9 +10,8 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Object
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.origins import SERVICE_SUFFIX
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent
+from kagent_render.compiler.v0.agents import Member, Use, V0Agent, decode_as
 from kagent_render.manifests import v0
-from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import (
     AgentBinding,
     AgentTemplate,
@@ -107,10 +106,8 @@ class _Builder:
             spec = as_mapping(found.value.get("spec")) if is_remote else v0.service_server_spec(found, host)
         headers = get_list(use.tool, "headersFrom")
         name = use.name.rpartition("/")[2] + (f"-{use.referrer.ref.name}" if headers else "")
-        merged = {
-            str(it.get("name")): it for it in map(as_mapping, (*get_list(spec, "headersFrom"), *headers))
-        }
-        server = spec and _decode(use, "RemoteMCPServer", name, {**spec, "headersFrom": [*merged.values()]})
+        spec = spec and {**spec, "headersFrom": v0.merge_headers(spec, use.tool)}
+        server = spec and _decode(use, "RemoteMCPServer", name, spec)
         if not isinstance(server, McpServer):
             self.warn(use.referrer, use.field, f"the tools of {use.kind} `{use.name}`, whose URL is unknown")
             return
@@ -158,6 +155,4 @@ class _Builder:
 
 def _decode(use: Use, kind: str, name: str, spec: Any) -> object:
     """Decode a copy of a model or server in the agent's namespace. Return None if it is invalid."""
-    metadata = {"name": name, "namespace": use.referrer.ref.namespace}
-    value = {"apiVersion": v0.OLD_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
-    return decode_document(replace((*use.definitions, use.referrer)[0], value=value)).resource
+    return decode_as((*use.definitions, use.referrer)[0], kind, use.referrer.ref.namespace, name, spec)
