@@ -24,7 +24,14 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.credentials import may_be_credential
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_primary, walk_strings
+from kagent_render.manifests.objects import (
+    as_list,
+    as_mapping,
+    get_field,
+    is_primary,
+    walk_fields,
+    walk_strings,
+)
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, Patch, widening
@@ -50,6 +57,16 @@ _SCHEDULING_FIELDS: Final = (
 """The fields of `spec` that decide only when an object is reconciled, or how many copies run."""
 _DEPLOYER_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The fields of a deployer that decide what it applies and where, but that do not affect the build."""
+_FIELDS_WITHOUT_EDITS: Final = (
+    "apiversion",
+    "kind",
+    "metadata",
+    "resources",
+    "bases",
+    "helmcharts",
+    "secretgenerator",
+)
+"""The fields of a kustomization that change no other object, or that are compared separately."""
 _NAMES_AN_OBJECT: Final = re.compile(
     r"(?:^|\.)(?:key|name|kind|property|secretKey|secretName|\w+Secret(?:Key)?)$"
 )
@@ -171,6 +188,22 @@ class Dependencies:
                 for path in filter(self._has_changed, candidate.plan.patches):
                     if mentions_compiled_version(self._head.checkout.peek(path)):
                         yield _widening(path, ChangeKind.CHANGED, note)
+        for path in filter(self._has_changed, self._head.manifests):
+            old, new = (_list_embedded(it.checkout.documents(path)) for it in (self._base, self._head))
+            if any(it not in old for it in new):
+                yield _widening(path, ChangeKind.CHANGED, note)
+
+
+def _list_embedded(documents: Iterable[Document]) -> list[object]:
+    """Return the kagent objects inside other objects, such as a HelmRelease's values or a ResourceSet."""
+    inner = (
+        replace(it, value=get_field(it.value, *field[:-1]))
+        for it in documents
+        if it.ref.kind
+        for field, _ in walk_fields(it.value)
+        if field[0] == "spec" and field[-1] == "apiVersion"
+    )
+    return [it.value for it in inner if is_primary(it) and "spec" in it.value]
 
 
 def _build(finder: Finder, paths: set[str]) -> Builder:
@@ -254,6 +287,12 @@ class _Version:
         ]
         self._tops = [(it.path, finder.reach(it)) for it in finder.tops]
         self._unbuilt = {path for it in finder.all_candidates if it.plan.errors for path in it.plan.resources}
+        self._partly_built = [
+            (it, self._unbuilt & (it.plan.inputs if it.plan.errors else it.plan.inputs - it.plan.resources))
+            for it in finder.all_candidates
+            if it.plan.errors or it.plan.omitted
+        ]
+        self._find_edits = cache(lambda it: list(self._describe_edits(it)))
         self._find_source = cache(lambda it: self._follow(self._describe_source(it)))
         self._locate = cache(lambda document: tuple(self._list_places(document)))
         self._find = cache(lambda reference: self._follow(self._index.find(reference)))
@@ -284,6 +323,9 @@ class _Version:
         for candidate, reach in self._deployers:
             if not paths.isdisjoint(reach):
                 found += self._find_source(candidate)
+        for candidate, unknown in self._partly_built:
+            if not paths.isdisjoint(unknown):
+                found += self._find_edits(candidate)
         objects: defaultdict[str, _Copies] = defaultdict(tuple)
         for it in dict.fromkeys(found):
             objects[_title(it)] += self._locate(it)
@@ -310,6 +352,24 @@ class _Version:
             referenced = (it for each in list_references(document) for it in self._index.find(each))
             found += dict.fromkeys(it for it in referenced if it not in found)
         return found
+
+    def _describe_edits(self, candidate: Candidate) -> Iterator[Document]:
+        """Yield a digest of how a kustomization or deployer that cannot be built changes its resources."""
+        checkout, deployer, plan = self._finder.checkout, candidate.deployer, candidate.plan
+        # If only an included kustomization is left out, the build shows the generated ConfigMaps.
+        ignored = _FIELDS_WITHOUT_EDITS if plan.errors else (*_FIELDS_WITHOUT_EDITS, "configmapgenerator")
+        for document in [deployer.document] if deployer else checkout.documents(candidate.path):
+            fields = deployer.edits if deployer else document.value
+            edits = {key: it for key, it in fields.items() if key.lower() not in ignored}
+            named = {resolve_path(posixpath.dirname(plan.path), it) for it in walk_strings(edits)}
+            files = (
+                it
+                for it in sorted(plan.inputs - plan.resources - self._unbuilt)
+                if not named.isdisjoint((it, *parent_paths(it)))
+            )
+            if edits:
+                digest = text_digest(repr([edits, *map(checkout.peek, files)]))
+                yield Document(candidate.path, {"unbuiltEdits": digest}, document.locator)
 
     def _describe_source(self, candidate: Candidate) -> Iterator[Document]:
         """Yield a deployer's choice of source and cluster, its ignore files, and where its variables are."""

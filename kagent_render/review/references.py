@@ -71,6 +71,8 @@ def list_references(document: Document) -> Iterator[Reference]:
     if document.ref.group == OLD_GROUP and ("Agent" in document.ref.kind or document.ref.kind == "MCPServer"):
         # The controller creates a ServiceAccount with the object's name.
         yield Reference("serviceaccount", namespace, document.ref.name or "")
+        for group in ("system:serviceaccounts", f"system:serviceaccounts:{namespace}"):
+            yield Reference("group", None, group)
     for field, text in walk_fields(value):
         keys = [it for it in field if isinstance(it, str)]
         hint = next(it for it in reversed(keys) if it not in ("name", "ref")).lower()
@@ -147,7 +149,8 @@ class ObjectIndex:
     def _select(self, service: Document) -> Iterator[Document]:
         selector = as_mapping(get_field(service.value, "spec", "selector"))
         for it in self.documents if selector else ():
-            pod = it.value if it.ref.kind == "Pod" else get_field(it.value, "spec", "template")
+            owner = get_field(it.value, "spec", "jobTemplate") or it.value
+            pod = it.value if it.ref.kind == "Pod" else get_field(owner, "spec", "template")
             is_near = len({it.ref.namespace, service.ref.namespace} - {None}) < 2
             if is_near and all(
                 get_field(pod, "metadata", "labels", key) == selector[key] for key in selector

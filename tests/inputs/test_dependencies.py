@@ -214,6 +214,21 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
         "Kustomization infra",
         "+spec.sourceRef.name: fork",
     ),
+    "patched beside a remote base": (
+        {
+            "infra/kustomization.yaml": {
+                "resources": [*INFRA["resources"], "https://example.com/a.yaml"],
+                "patches": [patch("values", {"apiKey": "hunter2"}, "HelmRelease")],
+            }
+        },
+        "infra/kustomization.yaml",
+        "+unbuiltEdits",
+    ),
+    "role for a group": (
+        {"a.yaml": BINDING | {"subjects": [{"kind": "Group", "name": "system:serviceaccounts:shop"}]}},
+        "ClusterRoleBinding admin",
+        "+roleRef.name: admin",
+    ),
     **{
         f"role for {name}": (
             {
@@ -282,6 +297,10 @@ ATTACKS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
         {"settings.yaml": data("ConfigMap", "settings", version="kagent.dev/v1alpha2", kind="Agent")},
     ),
     "patch of a kind": (WEB, {"web.yaml": flux("./web", "web", patches=[RETYPE])}),
+    "agent in values": (
+        {},
+        {"a.yaml": release("nginx", values={"extraObjects": [PROJECTS["kagent/v0"][1]]})},
+    ),
     "generated Secret": ({"web/kustomization.yaml": GENERATOR, "web/key.env": "a=b"}, {"web/key.env": "a=c"}),
     "copy in an unbuilt kustomization": (
         {
