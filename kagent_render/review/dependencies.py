@@ -45,6 +45,7 @@ from kagent_render.sources.checkout import parent_paths, resolve_path
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.parsing import mentions_compiled_version
+from kagent_render.sources.secrets import without_comments
 
 _SCHEDULING_FIELDS: Final = (
     "interval",
@@ -103,7 +104,10 @@ class Dependencies:
             if not earlier:
                 continue
             used = new.list_used(agents)
-            objects = [side.collect(new, old, agents, used) for side in (base, head)]
+            sides = [(side, side.collect(new, old, agents, used)) for side in (base, head)]
+            own = {new.to_repository(it.path) for it in used}
+            builders = {it for side, documents in sides for it in side.find_builders(own, documents)}
+            objects = [side.group(documents, builders) for side, documents in sides]
             found = [
                 compare(name, objects[0][name], objects[1][name])
                 for name in sorted({*objects[0], *objects[1]})
@@ -140,7 +144,7 @@ class Dependencies:
                 continue
             texts = split_stream(checkout.peek(path).decode(errors="replace"))
             own = [
-                it
+                without_comments(it)
                 for it in texts
                 if "Secret" in it and str(document.ref.name) in it and "kagent.dev/v" not in it
             ]
@@ -299,8 +303,8 @@ class _Version:
 
     def collect(
         self, project: _Project, base: _Project, agents: Sequence[Document], used: Sequence[Document]
-    ) -> defaultdict[str, _Copies]:
-        """Return all copies of each uncompiled object that an agent depends on, by kind and name.
+    ) -> list[Document]:
+        """Return all copies of each uncompiled object that an agent depends on.
 
         `used` has the objects that the agent uses in the head, so a reference that it drops is not a change.
         """
@@ -316,16 +320,24 @@ class _Version:
                 found += (it for it in copies if not is_known or it.path in self._unbuilt)
             else:
                 found += self._find(reference)
-        paths = {
-            *(project.to_repository(it.path) for it in used),
-            *(it.path for it in found if it in self._written),
-        }
-        for candidate, reach in self._deployers:
-            if not paths.isdisjoint(reach):
-                found += self._find_source(candidate)
-        for candidate, unknown in self._partly_built:
-            if not paths.isdisjoint(unknown):
-                found += self._find_edits(candidate)
+        return found
+
+    def find_builders(self, paths: set[str], documents: Iterable[Document]) -> Iterator[object]:
+        """Yield the identity of each deployer, and each incomplete build, that has these files or objects."""
+        paths = paths.union(it.path for it in documents if it in self._written)
+        for candidate, inputs in (*self._deployers, *self._partly_built):
+            if not paths.isdisjoint(inputs):
+                yield candidate.identity
+
+    def group(self, documents: Iterable[Document], builders: set[object]) -> defaultdict[str, _Copies]:
+        """Group some objects, and the settings of the results of `find_builders`, by kind and name."""
+        found = list(documents)
+        found += (
+            it for each, _ in self._deployers if each.identity in builders for it in self._find_source(each)
+        )
+        found += (
+            it for each, _ in self._partly_built if each.identity in builders for it in self._find_edits(each)
+        )
         objects: defaultdict[str, _Copies] = defaultdict(tuple)
         for it in dict.fromkeys(found):
             objects[_title(it)] += self._locate(it)

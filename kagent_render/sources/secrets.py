@@ -66,6 +66,14 @@ def blank_file(data: bytes, *, is_env: bool) -> bytes:
     return (_ASSIGNED_VALUE.sub(f"={_BLANK}", data.decode(errors="replace")) if is_env else _BLANK).encode()
 
 
+def without_comments(text: str) -> str:
+    """Return a string that changes with any value in a YAML document, but not with its comments."""
+    try:
+        return repr(list(yaml.parse(text, yaml.CSafeLoader)))
+    except yaml.YAMLError:
+        return text
+
+
 def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
     """Yield the index of each object in `real` that the build with other Secret values does not have."""
     known = {NAME_HASH.sub("", blank_secrets(it)) for it in blanked}

@@ -162,6 +162,7 @@ CHANGES: dict[str, tuple[dict[str, Any], str]] = {
     ),
 }
 UNRELATED = {
+    "infra/values.yaml": "# A comment.\n" + yaml.safe_dump(SURROUNDINGS["infra/values.yaml"]),
     "cluster/source.yaml": source(interval="1h"),
     "cluster/settings.yaml": data("ConfigMap", "settings", a="c"),
     "infra/web.yaml": workload("web", "--fast"),
