@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from pathlib import Path
 from typing import Any
@@ -122,7 +123,10 @@ def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None
     record(project, passed=False)
     kept = (project / TRANSCRIPTS / "outage.yaml").read_text()
     with scripted_model(script) as model:
-        done = call("test", "--base-url", model.url, "--junit", "report.xml")
+        done = call(
+            "test", "--base-url", model.url, "--junit", "report.xml", env={"OPENAI_API_KEY": "my-own-key"}
+        )
+        assert "my-own-key" not in repr([it.headers for it in model.requests])
         assert done.status == 2, done.out + done.err
         assert "1 passed, 1 failed, 1 without a result; tokens:" in done.out, done.out
         assert (project / TRANSCRIPTS / "outage.yaml").read_text() == kept
@@ -238,6 +242,20 @@ def test_only_what_the_model_sees_makes_a_transcript_stale(project: Path) -> Non
         assert stale(project) == expected, (path, old)
         assert all(it.digest for it in kagent_render.Project.open(project).check().tests.cases.values())
         (project / path).write_text(text)
+
+
+def test_new_pin_of_a_skill_is_stale_only_if_its_files_differ(project: Path) -> None:
+    def pin_head() -> None:
+        commit(project)
+        text, head = (project / AGENT).read_text(), git(project, "rev-parse", "HEAD").strip()
+        (project / AGENT).write_text(re.sub(r"commit: \S+", f"commit: '{head}'", text))
+
+    record(project)
+    pin_head()
+    assert stale(project) == set()
+    edit(project / "skills/triage/SKILL.md", "first", "last")
+    pin_head()
+    assert "TranscriptStale" in run("check", cwd=project).err
 
 
 def test_review_shows_behavior_but_a_transcript_decides_nothing(project: Path) -> None:
