@@ -175,6 +175,16 @@ def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, scree
     return format_table(["ID", "PERMISSION", "AGE"], rows, screen)
 
 
+def format_tokens(used: Mapping[str, int]) -> str:
+    """Format the counts of the usage extension. The output includes reasoning."""
+    return f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
+
+
+def describe_kind(kind: str) -> str:
+    """Return the word that users see for the `kind` of a call."""
+    return f"{kind.title()} agent" if kind in ("shared", "dedicated") else kind
+
+
 def format_share(share: api.AgentInstanceShare, token: str, now: datetime, screen: Screen) -> str:
     """Format a newly created share and its token."""
     return _format_fields(

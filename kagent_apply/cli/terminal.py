@@ -17,7 +17,7 @@ from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.cli import approvals
 from kagent_apply.cli.chat_commands import ChatCommands, Development, is_command
-from kagent_apply.cli.output import Screen, format_task_state, serialize_values
+from kagent_apply.cli.output import Screen, describe_kind, format_task_state, format_tokens, serialize_values
 from kagent_apply.cli.views import MarkdownView, PlainView, View, sanitize
 from kagent_apply.client import Client
 from kagent_apply.errors import ApplyError, RequestError
@@ -36,7 +36,6 @@ from kagent_runtime.protocol import (
 )
 from kagent_runtime.usage import read_usage
 
-_KINDS: Final = {"shared": "Shared agent", "dedicated": "Dedicated agent"}
 _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "failed": ("✗", "red")}
 _RECENT_TURNS: Final = 3
 _SHOWN_LENGTH: Final = 500
@@ -171,8 +170,7 @@ class Terminal:
             self._cancel(task.id or self._find_task(message_id))
             raise
         if (used := read_usage(task.metadata).total) and task.status.state not in WAITING_STATES:
-            line = f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
-            click.secho(line, dim=True, err=True, color=self.screen.color)
+            click.secho(format_tokens(used), dim=True, err=True, color=self.screen.color)
         return task
 
     def _show_reply(self, view: View, task: a2a_pb2.Task, shown: str) -> str:
@@ -322,7 +320,7 @@ def _show_activity(view: View, activity: Activity) -> None:
     symbol, style = _PHASES.get(activity.phase, ("?", ""))
     line = f"  {activity.agent} {symbol} {activity.name}" if activity.agent else f"{symbol} {activity.name}"
     if activity.phase == "started":
-        line += f" ({_KINDS.get(activity.kind, activity.kind)})"
+        line += f" ({describe_kind(activity.kind)})"
     if activity.detail:
         line += f": {' '.join(activity.detail[:_SHOWN_LENGTH].split())}"
         line += "…" if len(activity.detail) > _SHOWN_LENGTH else ""

@@ -103,19 +103,20 @@ def _select(
 ) -> list[ToolServer]:
     """Return the servers that the arguments name, or else those that `by_default` accepts."""
     plan = project.preview(kagent_render.Options(offline=True))
-    # Other errors, such as a tool that is not pinned yet, must not prevent pinning.
-    if not plan.servers and (error := next((it for it in plan.diagnostics if it.is_error), None)):
-        raise ConfigError(f"{error.source}: {error.message}", error.hint)
-    check_names([*names, *mcp.replacements], plan.servers)
+    if plan.servers:
+        check_names([*names, *mcp.replacements], plan.servers)
     selected = [
         server
         for server in plan.servers
         if ({server.name, str(server)} & set(names) if names else by_default(server))
         and mcp.replacements.get(server.name) != "none"
     ]
-    if not selected:
-        raise ConfigError("no MCP server is selected", "bind a server to an agent and pin it, or name one")
-    return selected
+    if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
+        return selected
+    if error := next((it for it in plan.diagnostics if it.is_error), None):
+        cause = printable(f"{error.source}: {error.message} ({error.reason})")
+        raise ConfigError(f"no MCP server is selected, and the project has an error: {cause}", error.hint)
+    raise ConfigError("no MCP server is selected", "bind a server to an agent and pin it, or name one")
 
 
 @contextmanager

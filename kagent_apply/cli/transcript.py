@@ -21,7 +21,7 @@ from kagent_apply.cli.options import (
     instance_argument,
     namespace_option,
 )
-from kagent_apply.cli.output import serialize_values
+from kagent_apply.cli.output import describe_kind, format_tokens, serialize_values
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_render.common.diagnostics.text import printable
 
@@ -127,9 +127,7 @@ def _format_turn(turn: Mapping[str, Any]) -> Iterator[str]:
     yield from _prefix("> ", turn["message"])
     for call in turn["calls"]:
         caller = f"{call['agent']} " if call["agent"] else ""
-        origin = call["server"] or call["kind"] + (
-            " agent" if call["kind"] in ("shared", "dedicated") else ""
-        )
+        origin = call["server"] or describe_kind(call["kind"])
         yield f"{caller}→ {call['name']} ({origin}): {json.dumps(call['arguments'], ensure_ascii=False)}"
         if approval := call["approval"]:
             verdict = f"{'approved' if approval['approved'] else 'denied'} by {approval['by']}"
@@ -141,11 +139,12 @@ def _format_turn(turn: Mapping[str, Any]) -> Iterator[str]:
         elif call["status"] != "denied":
             yield f"  ({call['status']}, no result)"
     yield from (f"! {notice}" for notice in turn["notices"])
-    yield from turn["reply"].expandtabs().splitlines()
+    if turn["reply"]:  # Without a prefix, the model could imitate a call and its approval.
+        yield from _prefix("< ", turn["reply"])
     if turn["state"] != "COMPLETED":
         yield f"[{turn['state']}]" + (f" {turn['failure']['message']}" if turn["failure"] else "")
     if used := turn["usage"]:
-        yield f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
+        yield format_tokens(used)
 
 
 def _prefix(first: str, text: str) -> Iterator[str]:

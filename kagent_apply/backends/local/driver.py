@@ -65,23 +65,18 @@ class Runner(Protocol):
 
     def uses_runtime(self, container: Container) -> bool:
         """Return whether kagent-runtime runs in place of the container's image."""
-        ...
 
     def is_running(self, name: ActorName) -> bool:
         """Return whether an actor was started and has not exited."""
-        ...
 
     def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
         """Start an actor if needed, and return its route once it is ready, or None if it crashed."""
-        ...
 
     def stop(self, name: ActorName, deadline: Deadline) -> None:
         """Stop an actor if it is running."""
-        ...
 
     def close(self) -> None:
         """Stop all actors."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,8 @@ from kagent_apply.model.instance import PreparedMember
 from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
 from kagent_render.manifests.providers import OPTIONS, PROVIDERS
-from kagent_runtime.config import ServerParams
+from kagent_runtime.config import CONFIG_VARIABLE, ServerParams
 
-_CONFIG: Final = "KAGENT_CONFIG_JSON"
 _TRANSPORTS: Final = ("http_tools", "sse_tools")
 
 _PUBLIC_PROVIDERS: Final = [provider for provider in PROVIDERS.values() if provider.default_endpoint]
@@ -62,7 +61,7 @@ class RunOverrides:
 
     def __call__(self, member: PreparedMember, variables: Mapping[str, str]) -> dict[str, str]:
         """Return the variables to set. Raise DriverRejectedError if a model's key is missing."""
-        config = json.loads(variables[_CONFIG])
+        config = json.loads(variables[CONFIG_VARIABLE])
         agents = list(walk_agents(config))
         _add_skills(agents, member.skills)
         for agent in agents:
@@ -71,9 +70,9 @@ class RunOverrides:
         for caller in callers:
             caller["model"] = self._override_model(caller["model"], member.adapter)
         supplied = {name for name, value in variables.items() if value != PLACEHOLDER}
-        result = {_CONFIG: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
+        result = {CONFIG_VARIABLE: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
         for name in (it.env for it in member.credentials if it.env.startswith(CREDENTIAL_PREFIX)):
-            if name not in result[_CONFIG]:  # Its server was replaced or left out.
+            if name not in result[CONFIG_VARIABLE]:  # Its server was replaced or left out.
                 result[name] = ""
         if self.base_url:  # The original provider is not called, so its credentials are optional.
             missing = {credential.env for credential in member.credentials} - supplied

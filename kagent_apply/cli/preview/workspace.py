@@ -131,14 +131,15 @@ class Workspace:
         """Yield a heading for an agent and each of its sub-agents, followed by a line for each tool."""
         servers = self.servers(pair)
         for agent in self.configurations(pair):
-            yield f"{agent['name']}:"
+            children, skills = agent.get("sub_agents", ()), agent.get("agent_plugins", {}).get("skills", ())
+            yield f"{agent['name']}:{'' if _bindings(agent) or children or skills else ' no tools'}"
             for entry in _bindings(agent):
                 if "name" in entry:
                     yield from describe_binding(servers[entry["name"]], entry, endpoints, secrets)
                 else:
                     yield f"  {entry['params']['url'].rpartition('/')[2]} (Dedicated agent)"
-            yield from (f"  {it['name']} (Shared agent)" for it in agent.get("sub_agents", ()))
-            yield from (f"  {it['name']} (skill)" for it in agent.get("agent_plugins", {}).get("skills", ()))
+            yield from (f"  {it['name']} (Shared agent)" for it in children)
+            yield from (f"  {it['name']} (skill)" for it in skills)
 
     def configurations(self, pair: str) -> Iterator[dict[str, Any]]:
         """Yield the runtime configuration of an agent and of each of its sub-agents."""

@@ -135,13 +135,14 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
                         )
                     status, output = done.returncode, done.stdout + done.stderr
                     assert "pods_delete (cluster, destructive, needs approval, pinned)" in output
+                    assert "writer: no tools" in output
                 case ["kagent-apply", *arguments]:
                     result = call(*arguments)
                     status, output = result.status, result.out + result.err
                 case _:
                     status, output = run_command(line, empty)
             assert (status, matches_output(shown, output)) == (0, True), f"{line}\n{output}"
-    for expected in ("Read the events first", '{"name": "web"}', "approved by local", "│ All is well."):
+    for expected in ("Read the events first", '{"name": "web"}', "approved by local", "│ < All is well."):
         assert expected in output
     for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
         example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
@@ -195,6 +196,12 @@ def test_failed_pin_keeps_the_file(project: Path, arguments: list[str], expected
     before, done = (project / PIN).read_text(), call("tools", "pin", *arguments)
     assert (done.status, done.err.count("error:"), (project / PIN).read_text()) == (2, 1, before)
     assert expected in done.err
+
+
+def test_pin_shows_the_error_that_hides_a_binding(project: Path) -> None:
+    edit(project / "agents/assistant.yaml", "systemPrompt", "systemMessage")
+    done = call("tools", "pin", "--mcp", f"cluster={COMMAND}")
+    assert (done.status, "unknown field `systemMessage`" in done.err) == (2, True)
 
 
 def test_pin_repairs_a_damaged_file_and_keeps_marks(project: Path) -> None:
