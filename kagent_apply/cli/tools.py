@@ -111,10 +111,13 @@ def _select(
         if ({server.name, str(server)} & set(names) if names else by_default(server))
         and mcp.replacements.get(server.name) != "none"
     ]
+    error = next((it for it in plan.diagnostics if it.is_error), None)
+    cause = error and printable(f"{error.source}: {error.message} ({error.reason})")
     if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
+        if error and not names:
+            click.echo(f"warning: servers may be left out, because of an error: {cause}", err=True)
         return selected
-    if error := next((it for it in plan.diagnostics if it.is_error), None):
-        cause = printable(f"{error.source}: {error.message} ({error.reason})")
+    if error:
         raise ConfigError(f"no MCP server is selected, and the project has an error: {cause}", error.hint)
     raise ConfigError("no MCP server is selected", "bind a server to an agent and pin it, or name one")
 

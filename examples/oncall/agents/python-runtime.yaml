@@ -15,4 +15,4 @@ spec:
       location: s3://agent-snapshots/agent-team
   workload:
     # Before you deploy, set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef

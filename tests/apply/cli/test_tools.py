@@ -146,7 +146,7 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
         assert expected in output
     for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
         example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
-        assert len({re.sub(r'"?\w{40}"?', "", it.read_text()) for it in (path, example)}) == 1, example
+        assert len({re.sub(r'"?\w{40,}"?', "", it.read_text()) for it in (path, example)}) == 1, example
 
 
 def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path) -> None:

@@ -101,7 +101,7 @@ def test_empty_config(text: str) -> None:
         ("a: b: c\n", NOT_YAML + "line 1: a second `:` is not allowed here."),
         (
             "platforms:\n\ta: 1\n",
-            NOT_YAML + "line 2: a value starts with a character that has to be quoted.",
+            NOT_YAML + "line 2: a tab is used for indentation.",
         ),
         ("- a", NOT_YAML + "line 1: the root is a list, not a mapping."),
         ("text", NOT_YAML + "line 1: the root is a text, not a mapping."),

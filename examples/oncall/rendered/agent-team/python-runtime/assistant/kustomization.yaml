@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/assistant-python-runtime-98155a5cb11e.yaml
-- actortemplates/assistant-python-runtime-writer-6278bc2e29ed.yaml
+- actortemplates/assistant-python-runtime-cfcb045cfd29.yaml
+- actortemplates/assistant-python-runtime-writer-ef97ba73afc3.yaml
 - revision.lock.yaml

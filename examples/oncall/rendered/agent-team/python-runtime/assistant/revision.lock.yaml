@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f63fd05e97cb58bd631b669db685cb455ce80ea1ee25b93c65636777c55ef904
+  revision: sha256:bca5835bb22e3dce49e639c18bfeeb183955b5f6d33216b8aa69f97c9d300533
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -19,12 +19,12 @@ spec:
     apiVersion: api.kagent.dev/v1alpha3
     name: python-runtime
     variant: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:be281086309bb79219e16dccf27afc5d3f7323bcb6dd6a42f16d72146a3bf233
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:907e79916bb9f62214a86e8fc58358ff0405c5bb31de8d62eae8bf38b21eab14
     fields:
       kagent: 44136fa355b3
       substrate: 43b2baee7134
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: assistant
@@ -229,9 +229,9 @@ spec:
     - modelProviders=OpenAI
     - outputModalities=text
     - skills
-    actorTemplate: assistant-python-runtime-98155a5cb11e
-    specDigest: sha256:03861194c4b479e7a8c1ba4584372ac3f7e12aa7bc8e1d456726f42614eb6796
-    manifest: actortemplates/assistant-python-runtime-98155a5cb11e.yaml
+    actorTemplate: assistant-python-runtime-cfcb045cfd29
+    specDigest: sha256:c61554c49eb5b92f9c16cd549bbb4d33344e7a06f012246b1c9ab49adfd7f07c
+    manifest: actortemplates/assistant-python-runtime-cfcb045cfd29.yaml
   - path: writer
     adapter:
       name: python
@@ -240,6 +240,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: assistant-python-runtime-writer-6278bc2e29ed
-    specDigest: sha256:a17c1674922a4721c36c4e1e464835e2199afa905fcb29e253001407f8f79b1c
-    manifest: actortemplates/assistant-python-runtime-writer-6278bc2e29ed.yaml
+    actorTemplate: assistant-python-runtime-writer-ef97ba73afc3
+    specDigest: sha256:227d4bf0bf1ee26fa1368a4b5678891d931c17f2cfaccd5b9aa12865fe4c5e66
+    manifest: actortemplates/assistant-python-runtime-writer-ef97ba73afc3.yaml

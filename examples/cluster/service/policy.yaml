@@ -1,0 +1,11 @@
+apiVersion: apply.kagent.dev/v1alpha1
+kind: AccessPolicy
+spec:
+  rules:
+  - groups: [agent-team]
+    namespaces: [agent-team]
+    verbs: ["*"]
+  # Operators can stop and update anyone's instances, but cannot read their conversations.
+  - groups: [sre]
+    namespaces: ["*"]
+    verbs: ["*", all-creators]

@@ -1,0 +1,16 @@
+# Environment variables override the settings of the base.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: kagent-apply
+  namespace: kagent
+spec:
+  template:
+    spec:
+      containers:
+      - name: kagent-apply
+        env:
+        - {name: KAGENT_APPLY_REPO, value: "https://git.example.com/agents.git"} # for vendored skills
+        - {name: KAGENT_APPLY_NAMESPACES, value: agent-team}
+        - {name: KAGENT_APPLY_OIDC_ISSUER, value: "https://issuer.example.com"}
+        - {name: KAGENT_APPLY_OIDC_GROUPS_CLAIM, value: groups}
