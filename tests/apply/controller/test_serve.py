@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from kagent_apply.server.auth.policy import parse_policy
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
@@ -17,7 +18,7 @@ from tests.apply.controller.cluster import V1, Cluster, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 from tests.artifacts.git.backend import git_backend
 from tests.servers import serving
-from tests.support import find_program
+from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server
 
@@ -111,3 +112,11 @@ def test_unusable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     error = startup_error("--state", str(tmp_path), "--echo", "--cluster", "--kubeconfig", str(missing))
     assert f"`{missing}`" in error
     assert "hint: " in error
+
+
+def test_example_for_a_cluster_is_valid(cluster: Cluster) -> None:
+    example = REPOSITORY / "examples/cluster/service"
+    options = ("--server-side", "--force-conflicts", "--dry-run=server")
+    applied = cluster.server.kubectl("apply", *options, "--kustomize", str(example))
+    assert applied.status == 0, applied.err
+    assert parse_policy("policy.yaml", (example / "policy.yaml").read_bytes()).rules
