@@ -1,6 +1,8 @@
 """The `kagent-runtime` command."""
 
 import argparse
+import atexit
+import gc
 
 from kagent_runtime import ENGINES, __version__
 from kagent_runtime.errors import ConfigError
@@ -8,6 +10,8 @@ from kagent_runtime.errors import ConfigError
 
 def main() -> None:
     """Parse the arguments and run the actor."""
+    gc.set_threshold(20_000)  # With the default of 700, collections take a tenth of the startup time.
+    atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     parser = argparse.ArgumentParser(
         prog="kagent-runtime", description="Run the agent that an ActorTemplate's environment describes."
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
 import os
 import sys
 from typing import Final
@@ -109,6 +111,8 @@ def program() -> None:
 
 def main() -> None:
     """Run the command line and exit."""
+    gc.set_threshold(20_000)  # With the default of 700, collections take a tenth of the startup time.
+    atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     # Pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
     # gRPC's native log would repeat errors that the commands already report.

@@ -172,6 +172,7 @@ def _preload(outline: str) -> bool:
 
     Return False if that fails. The runtime is then started as a command, and reports the error in its log.
     """
+    gc.set_threshold(20_000)  # as in kagent-runtime's own entry point
     try:
         from kagent_runtime.process import preload
 
