@@ -93,4 +93,8 @@ def test_changed_plugin_config_restarts_the_pod(plugin: dict[str, Any], sidecar:
 
 def test_the_health_check_is_added_to_argo_cds_settings(tmp_path: Path) -> None:
     (settings,) = build_component("kustomize/argocd-health", tmp_path)
-    assert settings["data"].keys() == {"url", "resource.customizations.health.ate.dev_ActorTemplate"}
+    assert settings["data"].keys() == {
+        "url",
+        "resource.customizations.health.ate.dev_ActorTemplate",
+        "resource.customizations.health.render.kagent.dev_PreparedRevision",
+    }

@@ -156,8 +156,6 @@ def test_agents_whose_objects_would_share_a_name_are_rejected(tmp_path: Path) ->
         agent["metadata"]["name"], agent["spec"]["harnessRef"]["name"] = name, runtime
         harness["metadata"]["name"] = runtime
         (tmp_path / f"agents/{number}.yaml").write_text(yaml.safe_dump_all([harness, agent]))
-    errors = run("render", "-o", "json", cwd=tmp_path).errors
-    assert [(it["reason"], it["pair"]["template"]) for it in errors] == [
-        ("NameInvalid", "a-b"),
-        ("NameInvalid", "a"),
-    ]
+    (error,) = run("render", "--keep-going", "-o", "json", cwd=tmp_path).errors
+    assert (error["reason"], "`a-b-c`" in error["message"]) == ("NameInvalid", True)
+    assert [path.parent.name for path in tmp_path.rglob("revision.lock.yaml")] == ["assistant"]
