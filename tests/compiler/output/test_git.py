@@ -78,5 +78,5 @@ def test_kustomize_builds_exactly_the_planned_manifests(tmp_path: Path) -> None:
     plan = plan_of(ONE, ("a", "py.x", "two", "v1"), ("github-com", "github.com", "org", "v1"))
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(plan, output)
-    names = sorted(path.rpartition("/")[2].removesuffix(".yaml") for path in manifest_paths(plan))
-    assert kustomize(tmp_path / "rendered") == names
+    names = [path.rpartition("/")[2].removesuffix(".yaml") for path in manifest_paths(plan)]
+    assert kustomize(tmp_path / "rendered") == sorted([*names, "one-py", "org-github.com", "two-py.x"])

@@ -15,6 +15,7 @@ from kagent_apply.model.instance import AgentName, InstanceName, Operation
 from kagent_apply.revisions import status as revisions
 from kagent_apply.server.telemetry.events import CONTROLLER_MESSAGES, EventReporter
 from kagent_runtime.protocol import DRIFT_KEY
+from tests.apply.server.fakes import instance
 from tests.apply.server.telemetry.scraping import new_metrics
 
 _INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
@@ -125,7 +126,7 @@ def test_every_controller_event_has_a_message() -> None:
 def test_tool_drift_is_counted_and_logged(caplog: pytest.LogCaptureFixture) -> None:
     metrics, task = new_metrics(), Task()
     task.metadata[DRIFT_KEY] = ["cluster"]
-    EventReporter(metrics).on_task(_INSTANCE, "", task)
+    EventReporter(metrics).on_task(instance(), "", task)
     samples = [sample for family in metrics.registry.collect() for sample in family.samples]
     (drift,) = [it for it in samples if it.name == "kagent_apply_tool_drift_total"]
     assert (drift.labels["server"], drift.value) == ("cluster", 1)
