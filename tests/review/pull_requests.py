@@ -181,6 +181,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     # Locks
     "edit lock": _replace(LOCK, "reviewed", "smuggled"),
     "delete lock": partial(PullRequest.delete, pattern=LOCK),
+    "unlist lock": _replace(LOCK.replace("revision.lock", "kustomization"), "- revision.lock.yaml\n", ""),
     "claim newer schema": PullRequest.claim_newer_schema,
     # Roots
     "add top root": partial(PullRequest.add_root, path="."),
@@ -195,7 +196,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
 }
 
 BYPASSES = {
-    "abandoned output": ("delete config", "delete lock", "edit output"),
+    "abandoned output": ("delete config", "delete lock", "unlist lock", "edit output"),
     "linked output": ("delete config", "link output"),
     "linked root": ("link root",),
     "linked parent": ("link parent",),
