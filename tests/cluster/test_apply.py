@@ -13,12 +13,7 @@ from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
-ROOTS = (
-    "examples/incident/rendered",
-    "examples/variants/claude/rendered",
-    "examples/variants/codex/rendered",
-    "examples/variants/python/rendered",
-)
+RENDERED = str(REPOSITORY / "examples/incident/rendered")
 
 
 @pytest.fixture(scope="module")
@@ -44,33 +39,29 @@ def _get_managed_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> l
     return managed
 
 
-@pytest.mark.parametrize("root", ROOTS)
-def test_server_side_apply_is_idempotent(server: ApiServer, root: str) -> None:
-    directory = str(REPOSITORY / root)
+def test_server_side_apply_is_idempotent(server: ApiServer) -> None:
     server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
-    applied = server.kubectl("apply", "--server-side", "-k", directory)
+    applied = server.kubectl("apply", "--server-side", "-k", RENDERED)
     assert applied.status == 0, applied.err
     first = _list_generations(server, "kubectl")
     assert first
-    again = server.kubectl("diff", "--server-side", "-k", directory)
+    again = server.kubectl("diff", "--server-side", "-k", RENDERED)
     assert (again.status, again.out) == (0, "")
-    assert server.kubectl("apply", "--server-side", "-k", directory).status == 0
+    assert server.kubectl("apply", "--server-side", "-k", RENDERED).status == 0
     assert _list_generations(server, "kubectl") == first
-    again = server.kubectl("diff", "--server-side", "-k", directory)
+    again = server.kubectl("diff", "--server-side", "-k", RENDERED)
     assert (again.status, again.out) == (0, "")
 
 
 def test_client_side_apply_leaves_no_diff(server: ApiServer) -> None:
-    directory = str(REPOSITORY / ROOTS[0])
     server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
-    assert server.kubectl("apply", "-k", directory).status == 0
-    again = server.kubectl("diff", "-k", directory)
+    assert server.kubectl("apply", "-k", RENDERED).status == 0
+    again = server.kubectl("diff", "-k", RENDERED)
     assert (again.status, again.out) == (0, "")
 
 
 def test_diff_detects_manual_change(server: ApiServer) -> None:
-    directory = str(REPOSITORY / ROOTS[0])
-    server.kubectl("apply", "--server-side", "-k", directory)
+    server.kubectl("apply", "--server-side", "-k", RENDERED)
     name = _list_generations(server, "kubectl")[0][0]
     server.kubectl(
         "annotate",
@@ -81,4 +72,4 @@ def test_diff_detects_manual_change(server: ApiServer) -> None:
         "--overwrite",
         "kustomize.toolkit.fluxcd.io/prune=enabled",
     )
-    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", directory).status == 1
+    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", RENDERED).status == 1

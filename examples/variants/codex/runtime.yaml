@@ -1,5 +1,5 @@
 # The runtime and a model that it supports. Only this file differs between the three projects.
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: Harness
 metadata:
   namespace: release-team
@@ -9,10 +9,13 @@ spec:
   workload:
     # This image does not exist. Set your own image and tag, then run `kagent-render upgrade`.
     image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-  allowedAgentTemplates:
-    selector: {}
+  substrate:
+    workerPoolRef:
+      name: shared-pool
+    snapshotPolicy:
+      location: s3://agent-snapshots/release-team
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
 metadata:
   namespace: release-team

@@ -1,11 +1,23 @@
-# One root with two Shared children and one Dedicated child. This file is the same in all three roots.
-apiVersion: kagent.dev/v1alpha2
+# An agent with two Shared sub-agents and a Dedicated one. This file is the same in all three projects.
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata:
+  namespace: release-team
+  name: release-manager
+spec:
+  harnessRef:
+    name: runtime
+  template:
+    ref:
+      name: release-manager
+---
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
 metadata:
   namespace: release-team
   name: release-manager
-  labels:
-    example.com/purpose: release
+  annotations:
+    render.kagent.dev/dedicated: reviewer
 spec:
   description: Decides whether a release may go out.
   modelConfig:
@@ -21,27 +33,23 @@ spec:
       tools:
       - list_commits
       - read_file
-  - agent:
+  - subAgent:
       name: summarizer
       description: Summarize what changed since the last release.
       templateRef:
         name: change-summarizer
-  - agent:
+  - subAgent:
       name: assessor
       description: Assess what a set of changes may break.
       templateRef:
         name: risk-assessor
-  - agent:
+  - subAgent:
       name: reviewer
       description: Review a conclusion for claims that the evidence does not support.
       templateRef:
         name: conclusion-reviewer
-      isolation: Dedicated
-  harnesses:
-    include:
-    - name: runtime
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
 metadata:
   namespace: release-team
@@ -58,11 +66,8 @@ spec:
       tools:
       - list_commits
       - read_file
-  harnesses:
-    include:
-    - name: runtime
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
 metadata:
   namespace: release-team
@@ -79,11 +84,8 @@ spec:
       tools:
       - list_commits
       - read_file
-  harnesses:
-    include:
-    - name: runtime
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
 metadata:
   namespace: release-team
@@ -92,11 +94,8 @@ spec:
   modelConfig:
     name: default-model
   systemPrompt: Name every claim that the evidence does not support.
-  harnesses:
-    include:
-    - name: runtime
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: RemoteMCPServer
 metadata:
   namespace: release-team

@@ -2,7 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- runtime/change-summarizer
-- runtime/conclusion-reviewer
 - runtime/release-manager
-- runtime/risk-assessor

@@ -7,58 +7,62 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:8096f8f0d3f320d3e37c8c6046fbb1e8aa0a49e4793b1c308b20482ded4e429d
-  target: ate.dev/v1alpha1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:6877faac6b5739a88dc5cbac3f8876edd9ce198296840ffc354ddca0e5be0bbf
+  revision: sha256:241a2fc4b21ede40c7852093a352eeeb1e2c528f5a7ae97c103906b75e272e24
+  target: ateapi/v1
+  agent:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: release-manager
     fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      python: 44136fa355b3
+      harnessRef: d2089846d1d9
+      template: 652d03e50b48
+  harness:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: runtime
+    variant: kagent
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:d5539ffa04e8812199d9868052a862f8fa8207a97ad734bf111f07298b1c248c
+    fields:
+      kagent: 44136fa355b3
+      substrate: 8651a3fdd6ef
       workload: f34947c20ed0
   templates:
   - path: ""
     name: release-manager
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:2b074974fdf0cc37153a04c0bd08d15f8c973a2bb10dba2c6976627be3365f05
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
     fields:
       description: 553db0adca1f
-      harnesses: 29b2f9291380
       modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
       systemPrompt: 5191f921bd8f
-      tools: 3b203de5824b
-    labels:
-      example.com/purpose: release
+      tools: 7615ae19815d
     description: Decides whether a release may go out.
   - path: assessor
     name: risk-assessor
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9127d4da250d6ba141ce3cefa44a488019c59b9694bd1b3840d035229cf6d3a3
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
     fields:
-      harnesses: 29b2f9291380
       modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
       systemPrompt: 1e174951a3ae
-      tools: 8c495369e4bb
+      tools: 92dbf2d9c72e
   - path: reviewer
     name: conclusion-reviewer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:c28131b23d8afe54a8c9608722061cbba571d95bc9af18d7c405160d95d8502d
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
     fields:
-      harnesses: 29b2f9291380
       modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
       systemPrompt: f03818126131
   - path: summarizer
     name: change-summarizer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:03057526493ddfd92a6b598d59e840d6f6eac82140bfaa664d2cead06b50776b
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
     fields:
-      harnesses: 29b2f9291380
       modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
       systemPrompt: cb663682fae2
-      tools: 8c495369e4bb
+      tools: 92dbf2d9c72e
   bindings:
   - path: assessor
     isolation: Shared
@@ -92,16 +96,16 @@ spec:
     digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
     text: Summarize changes for somebody who did not write them.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
+  - apiVersion: api.kagent.dev/v1alpha3
     kind: ModelConfig
     name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
     usedBy:
     - ""
     - assessor
     - reviewer
     - summarizer
-  - apiVersion: kagent.dev/v1alpha2
+  - apiVersion: api.kagent.dev/v1alpha3
     kind: RemoteMCPServer
     name: repository
     digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
@@ -128,24 +132,24 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:e4b1c43551de085e615a704179fc358ab3b255686b532ed0e29bc5f5d9d53d65
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
     usedBy:
     - ""
     - reviewer
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:f32965d3d487b1c9894e5399bf2cb67aa46c89c6320fd34b223844720539aacd
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
     usedBy:
     - ""
     - reviewer
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
     - reviewer
@@ -153,7 +157,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts: []
@@ -162,23 +166,74 @@ spec:
     env: OPENAI_API_KEY
     name: model-credentials
     key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
   - boundary: ""
     env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
+    bindings:
+    - hostname: repository-tools.example.com
+      header: authorization
   - boundary: reviewer
     env: OPENAI_API_KEY
     name: model-credentials
     key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
   egress:
   - boundary: ""
     origins:
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://repository-tools.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+    - https:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
+    - https:
+        hostnames:
+        - repository-tools.example.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
   - boundary: reviewer
     origins:
     - https://api.openai.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -199,9 +254,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-a86c232968f9
-    specDigest: sha256:e806d01a0016f98877e4f8bf6376749b9ce4f43c0a67f6a5c4f9e23559410ea3
-    manifest: actortemplates/release-manager-runtime-a86c232968f9.yaml
+    actorTemplate: release-manager-runtime-a0a06e6cd519
+    specDigest: sha256:3e3e1d4c565f71b8a3558f713bb96a4af78bf5bd3e87106372b602100104c9ac
+    manifest: actortemplates/release-manager-runtime-a0a06e6cd519.yaml
   - path: reviewer
     adapter:
       name: python
@@ -210,6 +265,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-4b2b961533cd
-    specDigest: sha256:ce3d41ecba735d7e88254002ee668c9bc9893bcd00cd307aa6581b708bd29066
-    manifest: actortemplates/release-manager-runtime-reviewer-4b2b961533cd.yaml
+    actorTemplate: release-manager-runtime-reviewer-303575e65bef
+    specDigest: sha256:c1f05f4e948d4f3cdd7ecd7b47388bb98a9eb6827bb87723be28eb09cedde02b
+    manifest: actortemplates/release-manager-runtime-reviewer-303575e65bef.yaml
