@@ -17,8 +17,8 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import LockProblem, read_lock
 from kagent_render.compiler.lock.model import Lock, LockedBoundary
-from kagent_render.compiler.targets.ateapi_validation import validate_rules
 from kagent_render.compiler.targets.base import identity_hash
+from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import LOCK_ONLY_TARGETS, TARGETS, V0_TARGET
 from kagent_render.manifests.paths import LOCK
@@ -136,11 +136,11 @@ def _check_integrity(
 
 
 def _check_schema(value: dict[str, Any], target: str) -> str | None:
-    result = get_substrate_target(target).validate_resource(value)
-    if not result:
-        return None
-    location = f"`{result[0].path}`: " if result[0].path else ""
-    return f"is not a valid `{target}` ActorTemplate: {location}{result[0].message}"
+    try:
+        check_spec(value["spec"], target)
+    except MalformedError as error:
+        return f"is not a valid `{target}` ActorTemplate: {error}"
+    return None
 
 
 def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> str | None:
@@ -148,8 +148,10 @@ def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> st
         return "are missing" if rules is None else f"are not supported by `{lock.target}`"
     if rules is None:
         return None
-    if result := validate_rules(rules):
-        return f"are invalid: `{result[0].path}`: {result[0].message}"
+    try:
+        read_rules(rules)
+    except MalformedError as error:
+        return f"are invalid: {error}"
     if not all(_is_in_namespace(uri, lock.pair.namespace) for uri in _credential_uris(rules)):
         return "refer to a credential in another namespace"
     return None

@@ -21,10 +21,10 @@ from kagent_render.compiler.origins import (
     url_origin,
 )
 from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.targets.ateapi_rules import is_host_pattern
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from tests.compiler.boundaries import POLICY, Packages, agent, bundle, skill, template
 from tests.compiler.credentials import KEY, Summary, bind, summarize
+from tests.compiler.targets.substrate_rules import is_host_pattern
 from tests.sample_manifests import inventory, model, server
 
 SECRET = SecretKeyRef("s", "k")

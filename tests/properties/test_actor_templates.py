@@ -11,7 +11,8 @@ import pytest
 import yaml
 from hypothesis import given, settings
 
-from kagent_render.compiler.targets.ateapi_validation import read_template
+from kagent_render.compiler.targets.committed import read_template
+from tests.compiler.targets.substrate_rules import check_limits
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import one_file_each, render, repositories, write
@@ -148,7 +149,7 @@ def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
     templates = saved_templates("render.kagent.dev/v1alpha1")
     assert len(templates) > 20
     for manifest in templates:
-        assert not isinstance(diagnostics := read_template(manifest["spec"]), list), diagnostics
+        assert not list(check_limits(read_template(manifest["spec"])))
 
 
 INVALID_EDITS: dict[str, Callable[[dict[str, Any]], object]] = {

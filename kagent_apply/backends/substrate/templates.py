@@ -29,7 +29,7 @@ from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.compiler.targets.ateapi_validation import read_rules, read_template
+from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
 TARGET: Final = "ateapi/v1"
@@ -82,11 +82,10 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
             f"a revision for `{revision.target}` cannot run on Substrate 1.0",
             "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
-    template = read_template(committed_document(member).get("spec", {}))
-    if isinstance(template, list):
-        _reject_template(
-            member, f"`{template[0].path}`: {template[0].message}" if template else "unknown format"
-        )
+    try:
+        template = read_template(committed_document(member).get("spec", {}))
+    except MalformedError as error:
+        _reject_template(member, str(error))
     identity = (template.metadata.atespace, template.metadata.name)
     if identity != (revision.agent.namespace, member.actor_template):
         _reject_template(member, "its name or atespace does not match the lock")
@@ -99,14 +98,11 @@ def committed_rules(
     rules: Sequence[Mapping[str, Any]], member: PreparedMember
 ) -> ateapi_v1_pb2.EgressPolicyTemplate:
     """Parse a member's egress rules. Raise DriverRejectedError if they are invalid."""
-    parsed = read_rules(rules)
-    if isinstance(parsed, list):
-        violation = parsed[0]
-        message = (
-            f"invalid egress rules for `{member.actor_template}`: `{violation.path}`: {violation.message}"
-        )
-        raise DriverRejectedError(message, _RENDER_HINT)
-    return parsed
+    try:
+        return read_rules(rules)
+    except MalformedError as error:
+        message = f"invalid egress rules for `{member.actor_template}`: {error}"
+        raise DriverRejectedError(message, _RENDER_HINT) from None
 
 
 def committed_document(member: PreparedMember) -> Mapping[str, Any]:

@@ -1,13 +1,12 @@
-"""Build and validate the ActorTemplate custom resource for the target `ate.dev/v1alpha1`."""
+"""Build the ActorTemplate custom resource for the target `ate.dev/v1alpha1`."""
 
 from __future__ import annotations
 
 import hashlib
-import re
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from typing import Any
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import canonical_json
 from kagent_render.compiler.env import EnvVar
@@ -18,19 +17,14 @@ from kagent_render.compiler.targets.base import (
     BuiltManifest,
     EnvLimits,
     Identity,
-    SchemaViolation,
     Setting,
     SettingProblem,
     actor_template_name,
     argument_problem,
     check_env_limits,
     delivery_annotations,
-    is_safe_field_name,
 )
 from kagent_render.manifests.hub import Harness, ManifestObject
-from kagent_render.manifests.syntax import is_dns_label, is_label_key, is_label_value
-
-Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
 
 TARGET = "ate.dev/v1alpha1"
 INJECTS_CREDENTIALS = False
@@ -52,10 +46,6 @@ _PROTECTION = {
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 
-_HINT: Final = "render the agent again"
-_ENV_NAME: Final = re.compile(r"[ -<>-~]+")
-_PROBE_PATH: Final = re.compile(r"/[!-~]{0,1023}")
-_MOUNT_PATH: Final = re.compile(r"(?:/(?!\.{1,2}(?:/|$))[^/:\x00]+)+")
 SETTINGS: Mapping[Setting, str] = {
     Setting.PAUSE_IMAGE: "spec.pauseImage",
     Setting.IMAGE: f"{CONTAINER}.image",
@@ -197,142 +187,3 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
     """Explain why this target rejects a value for a setting such as the command, or return None."""
     return argument_problem(setting, text)
-
-
-def validate_resource(value: Mapping[str, Any]) -> list[SchemaViolation]:
-    """Validate the spec of a committed ActorTemplate against the CRD's schema.
-
-    This is needed even if the file matches the digest in its lock, because an unmodified file could still be
-    rejected by the API server.
-    """
-    return list(_SPEC(value.get("spec"), ("spec",)))
-
-
-def _violation(path: FieldPath, message: str) -> SchemaViolation:
-    return SchemaViolation(path, message, _HINT)
-
-
-def _string(allowed: Callable[[str], object], expected: str) -> Check:
-    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-        if not isinstance(value, str) or not allowed(value):
-            yield _violation(path, f"the field must be {expected}")
-
-    return check
-
-
-def _one_of(*values: str) -> Check:
-    return _string(lambda text: text in values, f"one of {', '.join(values)}")
-
-
-def _boolean(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    if not isinstance(value, bool):
-        yield _violation(path, "the field must be true or false")
-
-
-def _port(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    if type(value) is not int or not 1 <= value <= 65_535:
-        yield _violation(path, "the field must be a port")
-
-
-def _labels(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    if not isinstance(value, Mapping) or not all(
-        isinstance(key, str) and isinstance(text, str) and is_label_key(key) and is_label_value(text)
-        for key, text in value.items()
-    ):
-        yield _violation(path, "the field must be a mapping of valid labels")
-
-
-def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> Check:
-    """Return a validator for a list whose items must pass `check` and differ in the field `key`."""
-
-    def check_list(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-        if not isinstance(value, list) or not minimum <= len(value) <= maximum:
-            yield _violation(path, f"the field must be a list of {minimum} to {maximum} entries")
-            return
-        for index, item in enumerate(value):
-            yield from check(item, (*path, index))
-        names = [item.get(key) for item in value if isinstance(item, Mapping)]
-        if any(names.count(name) > 1 for name in names):
-            yield _violation(path, f"two entries have the same `{key}`")
-
-    return check_list
-
-
-def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None = None) -> Check:
-    """Return a validator for a mapping that must have the `required` fields and may have `optional` ones."""
-    known = {**required, **(optional or {})}
-
-    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-        if not isinstance(value, Mapping):
-            yield _violation(path, "the field must be a mapping")
-            return
-        for name in required.keys() - value.keys():
-            yield _violation((*path, name), f"`{name}` is required")
-        for name, inner in value.items():
-            if name in known:
-                yield from known[name](inner, (*path, name))
-            elif is_safe_field_name(name):
-                yield _violation((*path, name), f"unknown field `{name}`")
-            else:
-                yield _violation(path, "invalid field name")
-
-    return check
-
-
-def _one_field(known: Mapping[str, Check], others: Mapping[str, Check]) -> Check:
-    """Return a validator for a mapping that needs exactly one field of `known` and all of `others`."""
-    check_fields = _fields(others, known)
-
-    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-        yield from check_fields(value, path)
-        if isinstance(value, Mapping) and sum(name in value for name in known) != 1:
-            yield _violation(path, f"there must be exactly one of {', '.join(known)}")
-
-    return check
-
-
-_name = _string(is_dns_label, "a DNS label of at most 63 characters")
-_non_empty = _string(bool, "a non-empty string")
-_image = _string(lambda text: "@" in text, "an image pinned by digest")
-_any_string = _string(lambda _: True, "a string")
-_env_name = _string(_ENV_NAME.fullmatch, "the name of a variable")
-_mount_path = _string(lambda text: len(text) <= 4096 and _MOUNT_PATH.fullmatch(text), "a clean absolute path")
-_empty = _fields({})
-_scope = _one_of("Full", "Data")
-
-
-def _command(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    if (
-        not isinstance(value, list)
-        or len(value) > MAX_COMMAND
-        or not all(isinstance(word, str) for word in value)
-    ):
-        yield _violation(path, f"the field must be a list of at most {MAX_COMMAND} strings")
-
-
-_reference = _fields({"name": _non_empty, "key": _non_empty}, {"optional": _boolean})
-_variable = _one_field(
-    {"value": _any_string, "valueFrom": _fields({"secretKeyRef": _reference})}, {"name": _env_name}
-)
-_probe = _fields({"port": _port}, {"path": _string(_PROBE_PATH.fullmatch, "a path")})
-_container = _fields(
-    {"name": _name, "image": _image},
-    {
-        "command": _command,
-        "env": _items(_variable, 32),
-        "readyz": _fields({"httpGet": _probe}),
-        "volumeMounts": _items(_fields({"name": _name, "mountPath": _mount_path}), 32, key="mountPath"),
-    },
-)
-_SPEC = _fields(
-    {
-        "pauseImage": _image,
-        "containers": _items(_container, 10, minimum=1),
-        "snapshotsConfig": _fields({"location": _non_empty}, {"onPause": _scope, "onCommit": _scope}),
-    },
-    {
-        "sandboxClass": _one_of("gvisor", "microvm"),
-        "workerSelector": _fields({}, {"matchLabels": _labels}),
-        "volumes": _items(_fields({"name": _name, "durableDir": _empty}), 1),
-    },
-)

@@ -7,20 +7,18 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.json import canonical_json
 from kagent_render.compiler.env import EnvVar
-from kagent_render.compiler.targets.ateapi_rules import RULES
 from kagent_render.compiler.targets.base import (
     BINDING_PATH,
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
     Identity,
-    SchemaViolation,
     Setting,
     SettingProblem,
     actor_template_name,
@@ -70,12 +68,24 @@ SETTINGS: Mapping[Setting, str] = {
     Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
 }
 
-_SETTING_RULES = {
-    Setting.IMAGE: RULES["Container.image"],
-    Setting.COMMAND: RULES["Container.command"],
-    Setting.ARGS: RULES["Container.args"],
-    Setting.SNAPSHOT_LOCATION: RULES["SnapshotConfig.storageLocation"],
+PINNED_IMAGE = re.compile(r"[A-Za-z0-9._:/\[\]-]+@sha256:[0-9a-f]{64}")
+_LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[A-Za-z0-9._:-]+(/(?!(?i:atespaces)(/|$))[A-Za-z0-9_-]+)*/?")
+
+_MAX_LENGTHS = {
+    Setting.IMAGE: 512,
+    Setting.COMMAND: 4096,
+    Setting.ARGS: 4096,
+    Setting.SNAPSHOT_LOCATION: 1024,
 }
+_FORMATS = {
+    Setting.IMAGE: (PINNED_IMAGE, "an image reference pinned by `@sha256:` and 64 hex digits"),
+    Setting.SNAPSHOT_LOCATION: (
+        _LOCATION,
+        "a URI such as `s3://BUCKET/PREFIX`, whose path segments contain only letters, digits, `_` and"
+        " `-` and are not `atespaces`",
+    ),
+}
+"""Substrate's pattern for a setting, with a description for the error's hint."""
 
 STOCK_IMAGE = re.compile(
     r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
@@ -130,7 +140,6 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # 
     encoded = canonical_json(spec)
     name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
     value = build_object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, False)
-    _assert_valid(value["spec"])
     return BuiltManifest(name, f"sha256:{hashlib.sha256(encoded).hexdigest()}", value)
 
 
@@ -150,13 +159,6 @@ def hashed_spec(value: Mapping[str, Any]) -> Any:
     """Return the message in an object, without its name and atespace."""
     message = value.get("spec")
     return {key: message[key] for key in message if key != "metadata"} if isinstance(message, dict) else None
-
-
-def validate_resource(value: Mapping[str, Any]) -> Sequence[SchemaViolation]:
-    """Return what Substrate would reject in the message that an object carries."""
-    from kagent_render.compiler.targets.ateapi_validation import validate_template  # slow to import
-
-    return validate_template(value["spec"])
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
@@ -188,36 +190,21 @@ def substrate_problem(setting: Setting, text: str) -> SettingProblem | None:
             if is_label_value(text)
             else SettingProblem(message, "use at most 63 letters, digits, `-` and `.`")
         )
-    rule = _SETTING_RULES[setting]
-    if rule.max_length is not None and len(text) > rule.max_length:
-        message = f"the {setting} has {len(text)} characters, but Substrate 1.0 allows {rule.max_length}"
+    if len(text) > _MAX_LENGTHS[setting]:
+        message = (
+            f"the {setting} has {len(text)} characters, but Substrate 1.0 allows {_MAX_LENGTHS[setting]}"
+        )
         return SettingProblem(message, "shorten it")
-    if rule.form and not rule.form.matches(text):
-        return SettingProblem(f"Substrate 1.0 does not accept this {setting}", f"use {rule.form.description}")
+    if setting in _FORMATS:
+        pattern, description = _FORMATS[setting]
+        if not pattern.fullmatch(text):
+            return SettingProblem(f"Substrate 1.0 does not accept this {setting}", f"use {description}")
     return argument_problem(setting, text)
 
 
 def count_characters(variable: EnvVar) -> int:
     """Return the length of a variable's value, or 0 if the value comes from a Secret."""
     return len(variable.value) if isinstance(variable.value, str) else 0
-
-
-def _assert_valid(value: dict[str, Any]) -> None:
-    """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
-
-    Environment values are left out, because `check_environment` reports their problems to the user.
-    """
-    from kagent_render.compiler.targets.ateapi_validation import (
-        validate_template,  # protobuf is slow to import
-    )
-
-    containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
-    if violations := validate_template({**value, "containers": containers}):
-        raise AssertionError("; ".join(f"`{it.path}`: {it.message}" for it in violations))
-
-
-def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
-    return [{"name": variable["name"]} for variable in env]
 
 
 def worker_labels(pool: str, namespace: str) -> dict[str, str]:

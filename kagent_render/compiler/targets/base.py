@@ -6,18 +6,17 @@ import dataclasses
 import hashlib
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, format_field
+from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import canonical_json
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
 from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.hub import Harness, ManifestObject
 from kagent_render.manifests.syntax import is_dns_subdomain
 
@@ -46,8 +45,6 @@ Client-side apply copies the spec and metadata into an annotation, and annotatio
 
 Identity = tuple[str, str, str, str]
 """The namespace, Harness, root AgentTemplate and binding path of an ActorTemplate."""
-
-_FIELD_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_-]{0,63}")
 
 
 class Setting(StrEnum):
@@ -111,10 +108,6 @@ class SubstrateTarget(Target, Protocol):
 
     def build_object(self, name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
         """Build the Kubernetes object that delivers an ActorTemplate, given its `hashed_spec`."""
-        ...
-
-    def validate_resource(self, value: Mapping[str, Any]) -> Sequence[SchemaViolation]:
-        """Return what Substrate would reject in an object that `build_object` returned."""
         ...
 
     def hashed_spec(self, value: Mapping[str, Any]) -> Any:
@@ -330,27 +323,3 @@ def delivery_annotations(spec: Mapping[str, Any]) -> dict[str, str]:
     if len(text) + 5 * sum(map(text.count, "<>&")) > _MAX_CLIENT_SIDE_BYTES:  # Go escapes these characters.
         annotations[SYNC_OPTIONS] = "ServerSideApply=true"
     return annotations
-
-
-@value_class
-class SchemaViolation:
-    """A validation error in a rendered resource.
-
-    `message` and `hint` never quote field values, which could be credentials.
-    """
-
-    field: FieldPath
-    message: str
-    hint: str
-
-    @property
-    def path(self) -> str:
-        """The field path, such as `containers[0].image`. Empty for the whole document."""
-        return format_field(self.field)
-
-
-def is_safe_field_name(key: object) -> bool:
-    """Return whether a key is safe to print: a plain identifier that does not look like a credential."""
-    return (
-        isinstance(key, str) and _FIELD_NAME.fullmatch(key) is not None and not looks_like_credential("", key)
-    )

@@ -341,7 +341,7 @@ FORGED: dict[str, tuple[Edit, str]] = {
         forged(
             "researcher", lambda spec: spec["containers"][0].update(image="registry.example.com/x:latest")
         ),
-        "containers[0].image",
+        "pinned by digest",
     ),
     "credentials of another namespace": (move_credentials("payments"), "credential in another namespace"),
     "credential path traversal": (

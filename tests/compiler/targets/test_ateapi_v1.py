@@ -294,20 +294,3 @@ def test_trust_variables_point_to_mounted_bundle() -> None:
     mounts = {mount["name"]: mount["mountPath"] for mount in ateapi_v1.FIXED["containers[0].volumeMounts"]}
     assert set(given.values()) == {f"{mounts['egress-trust']}/trust-bundle.pem"}
     assert set(given) < set(ateapi_v1.RESERVED)
-
-
-@pytest.mark.parametrize(
-    "changes",
-    [
-        {"image": "registry.example.com/runtime:latest"},
-        {"snapshot_location": "snapshots"},
-        {"worker_pool": "a pool"},
-        {"namespace": "a.b"},
-        {"env": (EnvVar("A=B", ""),)},
-        {"env": (EnvVar("A", "1"), EnvVar("A", "2"))},
-        {"env": tuple(EnvVar(f"V{index}", "") for index in range(33))},
-    ],
-)
-def test_invalid_manifest_fails_assertion(changes: dict[str, Any]) -> None:
-    with pytest.raises(AssertionError, match="`"):
-        ateapi_v1.build_manifest(dataclasses.replace(ACTOR, **changes), protect=True)

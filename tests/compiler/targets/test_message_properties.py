@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
@@ -10,12 +11,7 @@ from google.protobuf.message_factory import GetMessageClass
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.compiler.targets.ateapi_validation import (
-    check_shape,
-    read_rules,
-    read_template,
-    validate_template,
-)
+from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
 from kagent_render.compiler.targets.messages import ateapi_june_pb2, ateapi_v1_pb2
 from tests.compiler.targets.templates import RULES, TEMPLATE, with_field
 
@@ -34,17 +30,17 @@ VALUES: dict[int, st.SearchStrategy[Any]] = {
 }
 
 
-def value(field: Any, *, current: bool) -> st.SearchStrategy[Any]:
+def value(field: Any) -> st.SearchStrategy[Any]:
     if field.message_type:
-        return messages(field.message_type, current=current)
+        return messages(field.message_type)
     if field.enum_type:
-        return st.sampled_from([known.number for known in field.enum_type.values][int(current) :])
+        return st.sampled_from([known.number for known in field.enum_type.values])
     return VALUES[field.type]
 
 
 @st.composite
-def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
-    """Generate an arbitrary message. `current` excludes unspecified enum values."""
+def messages(draw: st.DrawFn, kind: Any) -> Message:
+    """Generate an arbitrary message."""
     message = GetMessageClass(kind)()
     if kind.full_name == "google.protobuf.Timestamp":
         return GetMessageClass(kind)(seconds=draw(st.integers(0, 4_000_000_000)), nanos=draw(st.just(500)))
@@ -53,11 +49,11 @@ def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
         if field.message_type and field.message_type.GetOptions().map_entry:
             getattr(message, field.name).update(draw(st.dictionaries(TEXTS, TEXTS, max_size=2)))
         elif field.is_repeated:
-            getattr(message, field.name).extend(draw(st.lists(value(field, current=current), max_size=2)))
+            getattr(message, field.name).extend(draw(st.lists(value(field), max_size=2)))
         elif field.message_type:
-            getattr(message, field.name).CopyFrom(draw(value(field, current=current)))
+            getattr(message, field.name).CopyFrom(draw(value(field)))
         else:
-            setattr(message, field.name, draw(value(field, current=current)))
+            setattr(message, field.name, draw(value(field)))
     return message
 
 
@@ -65,11 +61,6 @@ def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
 def test_message_round_trip(message: Message) -> None:
     assert ParseDict(MessageToDict(message), type(message)()) == message
     assert type(message).FromString(message.SerializeToString()) == message
-
-
-@given(messages(ateapi_v1_pb2.ActorTemplate.DESCRIPTOR, current=True))
-def test_shape_check_accepts_protojson_output(message: Message) -> None:
-    assert list(check_shape(MessageToDict(message), message.DESCRIPTOR)) == []  # type: ignore[arg-type]
 
 
 NAMES = sorted(
@@ -100,51 +91,12 @@ def field_paths(document: Any, path: tuple[str, ...] = ()) -> list[str]:
 
 
 @given(st.sampled_from(field_paths(TEMPLATE)), ANYTHING)
-def test_template_validation_never_raises(path: str, content: Any) -> None:
-    read = read_template(with_field(TEMPLATE, path, content))
-    assert isinstance(read, ateapi_v1_pb2.ActorTemplate) or read
+def test_any_template_is_parsed_or_reported(path: str, content: Any) -> None:
+    with suppress(MalformedError):
+        read_template(with_field(TEMPLATE, path, content))
 
 
 @given(st.sampled_from(field_paths(RULES)), ANYTHING)
-def test_rule_validation_never_raises(path: str, content: Any) -> None:
-    read = read_rules(with_field(RULES, path, content))
-    assert isinstance(read, ateapi_v1_pb2.EgressPolicyTemplate) or read
-
-
-def test_cached_validation_agrees_with_full_validation() -> None:
-    assert validate_template(TEMPLATE) == []
-    contents: list[Any] = [
-        None,
-        "",
-        {},
-        [],
-        [1],
-        1,
-        1.0,
-        True,
-        "other",
-        "Not a label",
-        "\ud800",
-        "x" * 32_769,
-    ]
-    for path in field_paths(TEMPLATE):
-        for content in contents:
-            template = with_field(TEMPLATE, path, content)
-            read = read_template(template)
-            assert validate_template(template) == (read if isinstance(read, list) else []), path
-
-
-SECRET = "Zq7-vX9"
-VALUE_FORMATS = ["{}", "s3://{}@a", "/{}", "{}=x", "<b>{}</b>", "a\n{}", "{}.DEV"]
-
-
-@given(st.sampled_from(field_paths(TEMPLATE)), st.sampled_from(VALUE_FORMATS), st.booleans())
-def test_violations_never_contain_values(path: str, value_format: str, within: bool) -> None:
-    content = value_format.format(SECRET)
-    read = read_template(with_field(TEMPLATE, path, {"metadata": content} if within else content))
-    output = (
-        [f"{violation.path} {violation.message} {violation.hint}" for violation in read]
-        if isinstance(read, list)
-        else []
-    )
-    assert SECRET not in " ".join(output)
+def test_any_rules_are_parsed_or_reported(path: str, content: Any) -> None:
+    with suppress(MalformedError):
+        read_rules(with_field(RULES, path, content))

@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from kagent_apply.backends.substrate.transport import StatusError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import CALLER, FakeControl
+from tests.compiler.targets.substrate_rules import check_limits
 
 Key = tuple[str, str]
 Resource = TypeVar("Resource", bound=Message)
@@ -85,8 +86,8 @@ class V1Control(FakeControl):
         key = (template.metadata.atespace, template.metadata.name)
         if ("", key[0]) not in self.atespaces:
             raise StatusError("FAILED_PRECONDITION", f"Atespace {key[0]} not found")
-        if not (template.resources.limits.cpu_millicores and template.resources.limits.memory_bytes):
-            raise StatusError("INVALID_ARGUMENT", "actor_template.resources.limits: Required value")
+        for violation in check_limits(template):
+            raise StatusError("INVALID_ARGUMENT", f"{violation.field}: {violation.message}")
         if template.snapshot_config.storage_location and not (
             "PerTemplateSnapshotLocation" in self.preview_gates
             and CALLER.get().metadata.get("ate-preview-allowed") == "true"
@@ -224,6 +225,8 @@ class V1Control(FakeControl):
         return self._keep_policy(key, request.egress_policy)
 
     def _keep_policy(self, key: Key, policy: api.EgressPolicy) -> api.EgressPolicy:
+        for violation in check_limits(api.EgressPolicyTemplate(rules=policy.rules)):
+            raise StatusError("INVALID_ARGUMENT", f"{violation.field}: {violation.message}")
         self._set_metadata(policy.metadata)
         for rule in policy.rules:
             if rule.HasField("https") and not rule.https.HasField("ports"):

@@ -141,6 +141,6 @@ def test_empty_rules_create_empty_policy(v1: DriverHarness) -> None:
 
 def test_invalid_rules_are_rejected_before_any_call(v1: DriverHarness) -> None:
     actor = v1.create_actor()
-    with pytest.raises(DriverRejectedError, match=r"`\[0\]\.https\.hostname`"):
+    with pytest.raises(DriverRejectedError, match=r"`rules\[0\]\.https\.hostname`"):
         v1.driver.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)
     assert not v1.control.calls

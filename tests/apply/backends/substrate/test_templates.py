@@ -250,7 +250,7 @@ def test_rejects_field_removed_in_v1(v1: DriverHarness) -> None:
 
 
 def test_server_managed_fields_are_not_sent() -> None:
-    metadata = {"atespace": "team", "name": TEMPLATE, "uid": "chosen", "version": 9}
+    metadata = {"atespace": "team", "name": TEMPLATE, "uid": "chosen", "version": "9"}
     status = {"goldenSnapshotStatus": {"errorMessage": "forged"}}
     sent = committed_template(revision(), member({**DOCUMENT, "metadata": metadata, "status": status}))
     assert sent == committed_template(revision(), member())
