@@ -17,7 +17,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # .ci/install puts kube-apiserver, etcd, kustomize and helm here.
 export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
-.PHONY: help demo test lint unit test-integration upstream-crds docs generate golden bench lock proto clean
+.PHONY: help demo test lint test-integration upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
@@ -37,9 +37,6 @@ help: ## List the targets
 demo: .venv/.demo ## Render an example, review a change and talk to an agent
 	@examples/demo.sh $(BIN)
 
-test: .venv/.ready ## Run the linters and the tests that need only Python packages and git
-	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint unit
-
 lint: .venv/.ready ## Check formatting, style, package layers and types
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
@@ -47,9 +44,9 @@ lint: .venv/.ready ## Check formatting, style, package layers and types
 	$(BIN)/mypy
 
 # The unit tests save every ActorTemplate they render. The integration tests validate those against the CRD.
-unit test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
+test test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
 
-unit: .venv/.ready
+test: .venv/.ready ## Run the tests that need only Python packages and git
 	rm -rf $(RENDERED_TEMPLATES_DIR)
 	$(PYTEST) -m "not (process or server or oracle or slow)"
 

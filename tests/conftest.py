@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from xdist.scheduler import LoadFileScheduling
+
+from tests.support import memory_directory
 
 # Disable Hypothesis's timing checks, which fail on a busy machine.
 settings.register_profile("loaded", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -38,6 +42,26 @@ _SLOW = (
     "tests/review/test_v1_fields.py",
 )
 """The exhaustive and end-to-end suites that `make test` leaves to `make test-integration`."""
+
+
+_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/")
+"""Packages whose tests share a kube-apiserver, which each worker would otherwise start again."""
+
+
+class _Scheduling(LoadFileScheduling):  # type: ignore[misc]
+    def _split_scope(self, nodeid: str) -> str:
+        return next((it for it in _ONE_WORKER if nodeid.startswith(it)), nodeid.partition("::")[0])
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> _Scheduling:
+    """Give each file, or each package in `_ONE_WORKER`, to one worker."""
+    return _Scheduling(config, log)
+
+
+def pytest_configure() -> None:
+    """Keep temporary files in memory if there is room. The programs under test call `fsync` very often."""
+    if directory := memory_directory():
+        os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", directory)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

@@ -18,7 +18,7 @@ from typing import Any
 import psycopg
 
 from tests.ports import free_port
-from tests.support import find_program, skip_or_fail
+from tests.support import find_program, memory_directory, skip_or_fail
 
 USER = "kagent"
 PASSWORD = "only-for-tests"
@@ -96,6 +96,8 @@ class PostgreSQL:
             "port": str(self.port),
             "fsync": "on" if self.fsync else "off",
             "max_connections": "200",
+            "autovacuum": "off",  # it would visit every database that a test has created
+            "jit": "off",
         }
         arguments = [argument for name, value in settings.items() for argument in ("-c", f"{name}={value}")]
         with (self.directory / "log").open("ab") as log:
@@ -119,7 +121,7 @@ class PostgreSQL:
 def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
     """Run a temporary server. Set `fsync` for durability tests."""
     binaries = _binaries()
-    directory = Path(tempfile.mkdtemp(prefix="kagent-postgresql-"))
+    directory = Path(tempfile.mkdtemp(prefix="kagent-postgresql-", dir=memory_directory()))
     try:
         _init_database(binaries, directory)
         server = PostgreSQL(binaries, directory, fsync, free_port())

@@ -119,3 +119,13 @@ def go_program(name: str) -> Path:
             skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")
         partial.replace(target)
     return target
+
+
+def memory_directory() -> str | None:
+    """Return a directory in memory that has 8 GiB free and allows programs to run, or None."""
+    try:
+        stats = os.statvfs("/dev/shm")
+    except OSError:
+        return None
+    usable = stats.f_bavail * stats.f_frsize >= 8 << 30 and not stats.f_flag & getattr(os, "ST_NOEXEC", 0)
+    return "/dev/shm" if usable else None

@@ -41,7 +41,7 @@ jobs:
     - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
       with:
         python-version: ${{ matrix.python }}
-    - run: make demo unit
+    - run: make demo test
 
   integration:
     runs-on: ubuntu-24.04
@@ -53,7 +53,7 @@ jobs:
         - tests: tests/apply
           targets: test-integration
         - tests: --ignore=tests/apply
-          targets: unit test-integration # validates the templates that the unit tests render
+          targets: test test-integration # validates the templates that the unit tests render
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:

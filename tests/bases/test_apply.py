@@ -69,7 +69,7 @@ def test_kubernetes_client_recognizes_every_field(base: list[Any], cluster: list
     client = ApiClient()
     for item in (*base, *cluster):
         model = client.deserialize(json.dumps(item), _MODELS[item["kind"]], "application/json")
-        known = client.sanitize_for_serialization(model)  # type: ignore[no-untyped-call]
+        known = client.sanitize_for_serialization(model)
         assert known == item, item["kind"]
 
 

@@ -87,6 +87,7 @@ def hooks(tmp_path_factory: pytest.TempPathFactory) -> Hooks:
     environment = {
         **{name: value for name, value in os.environ.items() if name != "PYTHONPATH"},
         **ENVIRONMENT,
+        "PIP_COMPILE": "0",  # the hooks import only a small part of what they install
         "PRE_COMMIT_HOME": str(tmp_path_factory.mktemp("pre-commit")),
         "XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache")),
     }
