@@ -36,7 +36,7 @@ def first_reply(directory: Path, size: Size) -> Iterator[Result]:
     project = str(directory / "project")
     run(PROGRAM, "init", project)
     with scripted_model() as model:
-        command = (*SERVICE_PROGRAM, "run", "--repo", project, "--base-url", model.url, "-m", "Hello")
+        command = (*SERVICE_PROGRAM, "run", "--path", project, "--base-url", model.url, "-m", "Hello")
         ratio = alternate(
             partial(_time_reply, directory, *command),
             partial(_time_reply, directory, PYTHON, "-c", _BARE_SCRIPT, model.url),
@@ -56,7 +56,7 @@ def fifty_cases(directory: Path, size: Size) -> Iterator[Result]:
         json.dumps({"name": "agent-team/assistant", "cases": cases})
     )
     with scripted_model() as model:
-        options = ("--repo", str(project), "--base-url", model.url)
+        options = ("--path", str(project), "--base-url", model.url)
         ratio = alternate(
             partial(_time_command, directory, *SERVICE_PROGRAM, "test", "--all", *options),
             partial(_time_command, directory, *SERVICE_PROGRAM, "run", "-m", "Hello", *options),

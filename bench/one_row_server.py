@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 SERVICE = "bench.OneRow"
 METHOD = f"/{SERVICE}/Commit"
 _THREADS = 64
-"""Matches the default `--max-waiting-operations` of `kagent-apply serve`."""
+"""Matches `ServerLimits.max_waiting_operations` of `kagent-apply serve`."""
 
 
 def main(url: str) -> None:

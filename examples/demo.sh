@@ -84,5 +84,5 @@ run kagent-apply test --base-url "$url" || [ $? = 1 ]
 run kagent-render diff
 
 heading "To chat with a real model, from OpenAI or on Ollama:"
-echo "OPENAI_API_KEY=... $1/kagent-apply run --repo examples/incident"
-echo "$1/kagent-apply run --repo examples/incident --base-url http://localhost:11434/v1 --model qwen3"
+echo "OPENAI_API_KEY=... $1/kagent-apply run --path examples/incident"
+echo "$1/kagent-apply run --path examples/incident --base-url http://localhost:11434/v1 --model qwen3"

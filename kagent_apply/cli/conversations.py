@@ -4,24 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.names import resolve_instance
-from kagent_apply.cli.options import (
-    INSTANCE_HELP,
-    ClientOptions,
-    client_options,
-    instance_argument,
-    limit_option,
-    namespace_option,
-)
+from kagent_apply.cli.options import FILE, ClientContext, client_command, instance_argument, limit_option
 from kagent_apply.cli.output import format_tasks
 from kagent_apply.errors import RequestError
 from kagent_render.common.console import ExitCode
@@ -31,7 +20,7 @@ if TYPE_CHECKING:
 
 _share_option = click.option(
     "--share-token-file",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=FILE,
     help="File with the token of a shared instance. Requires --namespace and the full ID.",
 )
 
@@ -59,22 +48,18 @@ def converse(terminal: Terminal, text: str | None, message_id: str | None = None
         raise click.exceptions.Exit(ExitCode.FINDINGS)
 
 
-@contextmanager
-def _open_terminal(options: ClientOptions, namespace: str, instance: str) -> Iterator[Terminal]:
+def _open_terminal(context: ClientContext, instance: str) -> Terminal:
     from kagent_apply.cli.terminal import Terminal  # Imported late so that --help needs no extra.
 
-    with options.connect() as client:
-        yield Terminal(client, *resolve_instance(client, namespace, instance), options.screen, options.output)
+    return Terminal(context.client, *context.find(instance), context.screen, context.output)
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("send")
 @instance_argument
 @click.argument("text", callback=read_message)
-@namespace_option
 @click.option("--message-id", metavar="KEY", help="Idempotency key. Repeating it prints the same reply.")
 @_share_option
-@client_options
-def send(options: ClientOptions, namespace: str, instance_id: str, text: str, message_id: str | None) -> None:
+def send(context: ClientContext, instance_id: str, text: str, message_id: str | None) -> None:
     """Send a message to an instance and print the reply.
 
     If TEXT is `-`, the message is read from stdin. Ctrl-C cancels the task, and so does a pipe that closes
@@ -83,16 +68,13 @@ def send(options: ClientOptions, namespace: str, instance_id: str, text: str, me
     If a task is waiting, TEXT answers it. For tool calls that need approval, send `approve`, `deny [REASON]`,
     or `approve CALL...` to approve only the calls with those IDs.
     """
-    with _open_terminal(options, namespace, instance_id) as terminal:
-        converse(terminal, text, message_id)
+    converse(_open_terminal(context, instance_id), text, message_id)
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("chat")
 @instance_argument
-@namespace_option
 @_share_option
-@client_options
-def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
+def chat(context: ClientContext, instance_id: str) -> None:
     """Chat with an instance.
 
     Ctrl-C cancels a turn, and Ctrl-D exits. If stdin is not a terminal, each line is one message.
@@ -100,34 +82,30 @@ def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
     \b
     Commands in the chat:
       /checkpoint         save the conversation
-      /fork [CHECKPOINT]  continue in a fork; by default, of the last /checkpoint
+      /fork [CHECKPOINT]  continue in a fork of a checkpoint
       /switch ID          continue in another instance
       /retry              send the last message again
       /list               show your instances and checkpoints
     """  # noqa: D301
-    with _open_terminal(options, namespace, instance_id) as terminal:
-        converse(terminal, None)
+    converse(_open_terminal(context, instance_id), None)
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("tasks")
 @instance_argument
-@namespace_option
 @click.option("--cancel", is_flag=True, help="Cancel the running or waiting task first.")
 @limit_option
 @_share_option
-@client_options
-def tasks(options: ClientOptions, namespace: str, instance_id: str, cancel: bool, limit: int) -> None:
+def tasks(context: ClientContext, instance_id: str, cancel: bool, limit: int) -> None:
     """List the turns of an instance's conversation, newest first. `-o json` shows their full text."""
-    with options.connect() as client:
-        instance = resolve_instance(client, namespace, instance_id)
-        if cancel:
-            for task in client.list_tasks(*instance, limit=1).tasks:
-                try:
-                    client.cancel_task(*instance, task.id)
-                except RequestError as error:
-                    if error.reason != "TASK_FINISHED":
-                        raise
-                    click.echo("no task is running", err=True)
-        response = client.list_tasks(*instance, limit=limit)
-    options.print_response(response, partial(format_tasks, response.tasks, datetime.now(UTC)))
-    options.print_list_notes(response.tasks, response.next_page_token, "no messages have been sent yet")
+    instance = context.find(instance_id)
+    if cancel:
+        for task in context.client.list_tasks(*instance, limit=1).tasks:
+            try:
+                context.client.cancel_task(*instance, task.id)
+            except RequestError as error:
+                if error.reason != "TASK_FINISHED":
+                    raise
+                click.echo("no task is running", err=True)
+    response = context.client.list_tasks(*instance, limit=limit)
+    context.print_response(response, partial(format_tasks, response.tasks, datetime.now(UTC)))
+    context.print_list_notes(response.tasks, response.next_page_token, "no messages have been sent yet")

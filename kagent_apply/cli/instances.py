@@ -1,4 +1,4 @@
-"""The commands that manage instances and their shares."""
+"""The commands that manage instances and their shares, and list revisions."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ import click
 from click.core import ParameterSource
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, GetAgentInstanceResponse
-from kagent_apply.cli.names import resolve_agent, resolve_instance, resolve_namespace
-from kagent_apply.cli.options import (
-    INSTANCE_HELP,
-    ClientOptions,
-    client_options,
-    instance_argument,
-    limit_option,
-    namespace_option,
+from kagent_apply.cli.names import resolve_agent, resolve_namespace
+from kagent_apply.cli.options import ClientContext, client_command, instance_argument, limit_option
+from kagent_apply.cli.output import (
+    format_instance,
+    format_instances,
+    format_pairs,
+    format_share,
+    format_shares,
 )
-from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
 from kagent_apply.cli.updates import find_outdated
 from kagent_apply.errors import RequestError
+from kagent_render.common.diagnostics.text import printable
 
 request_id_option = click.option(
     "--request-id", metavar="ID", help="Idempotency key. By default, one is generated and printed."
@@ -50,100 +50,75 @@ def retry_reporter() -> Callable[[RequestError], None]:
     return report_retry
 
 
-@click.command()
+@client_command("create")
 @click.argument("agent", default="")
-@namespace_option
-@click.option("--harness", default="", metavar="NAME", help="Name of the Harness. Use with --template.")
-@click.option("--template", default="", metavar="NAME", help="Name of the AgentTemplate, instead of AGENT.")
 @request_id_option
-@client_options
-def create(
-    options: ClientOptions, agent: str, namespace: str, harness: str, template: str, request_id: str | None
-) -> None:
+def create(context: ClientContext, agent: str, request_id: str | None) -> None:
     """Create an instance of an agent and wait until it is ready.
 
-    AGENT is an agent's name or NAMESPACE/HARNESS/NAME. Omit it if there is only one agent.
+    AGENT is NAME, NAMESPACE/NAME or NAMESPACE/HARNESS/NAME. Omit it if there is only one agent.
 
     Repeating the command with the same --request-id returns the same instance. If the server is
     unavailable, the command retries until --timeout expires.
     """
-    if (agent and template) or (harness and not template):
-        raise click.UsageError("give either AGENT, or `--template` with an optional `--harness`")
+    namespace = context.namespace
     source = click.get_current_context().get_parameter_source("namespace")
     if source is ParameterSource.COMMANDLINE and agent.count("/") == 2 and agent.split("/")[0] != namespace:
         raise click.UsageError(f"`{agent}` is not in the namespace `{namespace}`")
-    with options.connect() as client:
-        if not (namespace and harness):
-            name = f"{harness}/{template}" if harness else agent or template
-            namespace, harness, template = resolve_agent(client, namespace, name)
-        instance = client.create(
-            namespace,
-            harness=harness,
-            template=template,
-            request_id=ensure_request_id(request_id),
-            on_retry=retry_reporter(),
-        )
-    print_instance(options, instance)
+    namespace, harness, template = resolve_agent(context.client, context.namespace, agent)
+    instance = context.client.create(
+        namespace,
+        harness=harness,
+        template=template,
+        request_id=ensure_request_id(request_id),
+        on_retry=retry_reporter(),
+    )
+    print_instance(context, instance)
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("get")
 @instance_argument
-@namespace_option
-@client_options
-def get(options: ClientOptions, namespace: str, instance_id: str) -> None:
+def get(context: ClientContext, instance_id: str) -> None:
     """Show an instance."""
-    with options.connect() as client:
-        print_instance(options, client.get(*resolve_instance(client, namespace, instance_id)))
+    print_instance(context, context.client.get(*context.find(instance_id)))
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("suspend")
 @instance_argument
-@namespace_option
-@client_options
-def suspend(options: ClientOptions, namespace: str, instance_id: str) -> None:
+def suspend(context: ClientContext, instance_id: str) -> None:
     """Suspend an instance and wait until it has stopped."""
-    with options.connect() as client:
-        print_instance(options, client.suspend(*resolve_instance(client, namespace, instance_id)))
+    print_instance(context, context.client.suspend(*context.find(instance_id)))
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("resume")
 @instance_argument
-@namespace_option
-@client_options
-def resume(options: ClientOptions, namespace: str, instance_id: str) -> None:
+def resume(context: ClientContext, instance_id: str) -> None:
     """Resume an instance and wait until it is ready."""
-    with options.connect() as client:
-        print_instance(options, client.resume(*resolve_instance(client, namespace, instance_id)))
+    print_instance(context, context.client.resume(*context.find(instance_id)))
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("delete")
 @instance_argument
-@namespace_option
-@client_options
-def delete(options: ClientOptions, namespace: str, instance_id: str) -> None:
-    """Delete an instance and all its actors. Its checkpoints and their forks remain."""
-    with options.connect() as client:
-        print_instance(options, client.delete(*resolve_instance(client, namespace, instance_id)))
+def delete(context: ClientContext, instance_id: str) -> None:
+    """Delete an instance. Its checkpoints and their forks remain."""
+    print_instance(context, context.client.delete(*context.find(instance_id)))
 
 
-def print_instance(options: ClientOptions, instance: AgentInstance) -> None:
+def print_instance(context: ClientContext, instance: AgentInstance) -> None:
     """Print an instance in the selected output format."""
     # All responses that contain a single instance have the same JSON form.
     response = GetAgentInstanceResponse(agent_instance=instance)
-    options.print_response(response, partial(format_instance, instance, datetime.now(UTC)))
+    context.print_response(response, partial(format_instance, instance, datetime.now(UTC)))
 
 
-@click.command("list")
-@namespace_option
+@client_command("list")
 @click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
 @click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
 @click.option("--outdated", is_flag=True, help="List only those of an earlier revision or a removed agent.")
 @limit_option
-@client_options
 def list_instances(
-    options: ClientOptions,
-    namespace: str,
+    context: ClientContext,
     all_namespaces: bool,
     labels: tuple[str, ...],
     all_creators: bool,
@@ -151,23 +126,22 @@ def list_instances(
     limit: int,
 ) -> None:
     """List your instances, sorted by namespace and ID."""
-    namespace = "" if all_namespaces else namespace
+    namespace = "" if all_namespaces else context.namespace
     selector = _parse_labels(labels)
-    with options.connect() as client:
-        response = client.list_instances(namespace, labels=selector, all_creators=all_creators, limit=limit)
-        notes = find_outdated(client, namespace, response.agent_instances)
+    response = context.client.list_instances(
+        namespace, labels=selector, all_creators=all_creators, limit=limit
+    )
+    notes = find_outdated(context.client, namespace, response.agent_instances)
     if outdated:
         kept = [it for it in response.agent_instances if it.id in notes]
         response = type(response)(agent_instances=kept, page=response.page)
     instances, now = response.agent_instances, datetime.now(UTC)
-    options.print_response(
-        response,
-        partial(
-            format_instances, instances, now, creators=all_creators, namespaces=not namespace, notes=notes
-        ),
+    table = partial(
+        format_instances, instances, now, creators=all_creators, namespaces=not namespace, notes=notes
     )
+    context.print_response(response, table)
     empty_message = "no instances found" if all_creators else "you have no matching instances"
-    options.print_list_notes(instances, response.page.next_page_token, empty_message)
+    context.print_list_notes(instances, response.page.next_page_token, empty_message)
 
 
 def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
@@ -182,50 +156,54 @@ def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
     return labels
 
 
+@client_command("revisions")
+@limit_option
+def revisions(context: ClientContext, limit: int) -> None:
+    """List each agent's serving and committed revision, and explain any difference."""
+    response = context.client.list_revisions(context.namespace, limit=limit)
+    context.print_response(response, lambda screen: format_pairs(response.pairs, screen))
+    scope = f" in namespace `{printable(context.namespace)}`" if context.namespace else ""
+    context.print_list_notes(response.pairs, response.page.next_page_token, f"no agents found{scope}")
+    if response.problem:
+        click.echo(f"warning: {printable(response.problem)}", err=True)
+
+
 @click.group()
 def share() -> None:
     """Manage shared access to an instance's conversation."""
 
 
-@share.command("create")
-@namespace_option
+@share.add_command
+@client_command("create")
 @instance_argument
 @click.option(
     "--permission",
     type=click.Choice(["read-only", "read-write"]),
     default="read-only",
-    show_default=True,
-    help="Access to grant. read-write also allows sending messages and cancelling tasks.",
+    metavar="ACCESS",
+    help="read-only (default), or read-write to also send messages and cancel tasks.",
 )
-@client_options
-def create_share(options: ClientOptions, namespace: str, instance_id: str, permission: str) -> None:
+def create_share(context: ClientContext, instance_id: str, permission: str) -> None:
     """Share an instance and print the token. The token is shown only once."""
-    with options.connect() as client:
-        response = client.create_share(
-            *resolve_instance(client, namespace, instance_id), writable=permission == "read-write"
-        )
-    options.print_response(response, partial(format_share, response.share, response.token, datetime.now(UTC)))
+    response = context.client.create_share(*context.find(instance_id), writable=permission == "read-write")
+    context.print_response(response, partial(format_share, response.share, response.token, datetime.now(UTC)))
 
 
-@share.command("list")
-@namespace_option
+@share.add_command
+@client_command("list")
 @instance_argument
 @limit_option
-@client_options
-def list_shares(options: ClientOptions, namespace: str, instance_id: str, limit: int) -> None:
+def list_shares(context: ClientContext, instance_id: str, limit: int) -> None:
     """List the shares of an instance."""
-    with options.connect() as client:
-        response = client.list_shares(*resolve_instance(client, namespace, instance_id), limit=limit)
-    options.print_response(response, partial(format_shares, response.shares, datetime.now(UTC)))
-    options.print_list_notes(response.shares, response.page.next_page_token, "no shares found")
+    response = context.client.list_shares(*context.find(instance_id), limit=limit)
+    context.print_response(response, partial(format_shares, response.shares, datetime.now(UTC)))
+    context.print_list_notes(response.shares, response.page.next_page_token, "no shares found")
 
 
-@share.command("revoke")
-@namespace_option
+@share.add_command
+@client_command("revoke")
 @click.argument("share_id", metavar="SHARE")
-@client_options
-def revoke_share(options: ClientOptions, namespace: str, share_id: str) -> None:
+def revoke_share(context: ClientContext, share_id: str) -> None:
     """Revoke a share and invalidate its token."""
-    with options.connect() as client:
-        response = client.revoke_share(resolve_namespace(client, namespace), share_id)
-    options.print_response(response, lambda _screen: f"revoked {share_id}")
+    response = context.client.revoke_share(resolve_namespace(context.client, context.namespace), share_id)
+    context.print_response(response, lambda _screen: f"revoked {share_id}")

@@ -15,29 +15,40 @@ from kagent_render import __version__
 from kagent_render.common.console import LazyGroup, completion_command, handle_errors
 
 COMMANDS: Final = {
-    "run": "Chat with an agent from the working tree",
-    "tools": "Pin the tools of MCP servers, and check them for drift",
-    "test": "Test the behavior of agents, with mock tools",
-    "serve": "Run the server for the agents in Git or in a cluster",
-    "create": "Create an instance of an agent",
-    "chat": "Chat with an instance",
-    "send": "Send a message to an instance and print the reply",
-    "tasks": "List the turns of an instance's conversation",
-    "transcript": "Show a conversation with all its calls",
-    "logs": "Print the logs of a local instance",
-    "get": "Show an instance",
-    "list": "List instances",
-    "suspend": "Suspend an instance",
-    "resume": "Resume an instance",
-    "update": "Move instances to their agent's current revision",
-    "delete": "Delete an instance",
-    "checkpoint": "Manage saved states of instances",
-    "fork": "Create an instance from a checkpoint",
-    "share": "Manage shared access to an instance's conversation",
-    "revisions": "List agents and their revisions",
-    "conformance": "Test which capabilities a runtime has",
-    "completion": "Print the tab completion script for a shell",
+    "Develop an agent": {
+        "run": "Chat with an agent from the working tree",
+        "tools": "Pin the tools of MCP servers, and check them for drift",
+        "test": "Test the behavior of agents, with mock tools",
+    },
+    "Run a server": {
+        "serve": "Serve the agents in Git or in a cluster",
+        "revisions": "List agents and their revisions",
+    },
+    "Manage instances": {
+        "create": "Create an instance of an agent",
+        "list": "List instances",
+        "get": "Show an instance",
+        "suspend": "Suspend an instance",
+        "resume": "Resume an instance",
+        "update": "Move instances to their agent's current revision",
+        "delete": "Delete an instance",
+        "checkpoint": "Manage saved states of instances",
+        "fork": "Create an instance from a checkpoint",
+    },
+    "Talk to an instance": {
+        "chat": "Chat with an instance",
+        "send": "Send a message and print the reply",
+        "tasks": "List the turns of a conversation",
+        "transcript": "Show a conversation with all its calls",
+        "logs": "Print the logs of a local instance",
+        "share": "Manage shared access to a conversation",
+    },
+    "Other": {
+        "conformance": "Test which capabilities a runtime has",
+        "completion": "Print the tab completion script for a shell",
+    },
 }
+"""The commands and their one-line help, by heading, in display order."""
 
 _LOCATIONS: Final = {
     "conformance": "conformance.command:command",
@@ -57,7 +68,7 @@ _LOCATIONS: Final = {
     "checkpoint": "checkpoints:checkpoint",
     "fork": "checkpoints:fork",
     "share": "instances:share",
-    "revisions": "revisions:revisions",
+    "revisions": "instances:revisions",
     "completion": "main:completion",
 }
 
@@ -92,13 +103,15 @@ completion = completion_command("kagent-apply")
 @click.group(
     cls=LazyGroup,
     package="kagent_apply.cli",
-    summaries=COMMANDS,
+    sections=COMMANDS,
     locations=_LOCATIONS,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 @click.version_option(__version__, "--version", prog_name="kagent-apply", message="%(prog)s %(version)s")
 def program() -> None:
-    """Run and manage instances of the agents in a Git repository.
+    """Develop and test agents, and run instances of them.
+
+    An ID can be shortened to its start or end. An agent's name also selects its instance, if it has only one.
 
     \b
     Exit codes:

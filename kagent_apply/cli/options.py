@@ -1,4 +1,4 @@
-"""The connection and output options that all client commands share."""
+"""The options and the connection that all client commands share."""
 
 from __future__ import annotations
 
@@ -14,18 +14,27 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 from google.protobuf.message import Message
 
+from kagent_apply.cli.names import resolve_instance
 from kagent_apply.cli.output import Screen, serialize_response
-from kagent_render.common.console import use_color
+from kagent_render.common.console import (
+    Command,
+    add_options,
+    color_option,
+    option_section,
+    output_option,
+    use_color,
+)
 
 if TYPE_CHECKING:
     from kagent_apply.client import Client
 
 DEFAULT_SERVER: Final = "127.0.0.1:8084"
+FORMATS: Final = ("text", "json", "yaml")
 
 _ADDRESS: Final = re.compile(
     r"(?:\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}|(?:dns|ipv4|ipv6|unix|unix-abstract):.+"
 )
-_FILE: Final = click.Path(path_type=Path, dir_okay=False)
+FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _CLIENT_ARGUMENTS: Final = (
     "timeout",
     "tls",
@@ -47,93 +56,71 @@ def _validate_address(_context: click.Context, _parameter: click.Parameter, valu
     return value
 
 
-output_option = click.option(
-    "-o",
-    "--output",
-    type=click.Choice(["table", "json", "yaml"]),
-    default="table",
-    show_default=True,
-    help="Output format.",
-)
-color_option = click.option(
-    "--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to use color."
-)
-
-_OPTIONS: Final = (
-    click.option(
+_connection = option_section("Connection")
+_OPTIONS: Final = add_options(
+    _connection(
         "--server",
         metavar="HOST:PORT",
         default=DEFAULT_SERVER,
         callback=_validate_address,
         envvar="KAGENT_APPLY_SERVER",
-        show_default=True,
-        show_envvar=True,
-        help="Address of the server.",
+        help=f"Default: $KAGENT_APPLY_SERVER, or {DEFAULT_SERVER}.",
     ),
-    click.option("--tls", is_flag=True, help="Use TLS with the system trust store."),
-    click.option("--tls-ca", type=_FILE, help="CA bundle for verifying the server. Enables TLS."),
-    click.option("--tls-cert", type=_FILE, help="Client certificate for mutual TLS."),
-    click.option("--tls-key", type=_FILE, help="Private key for --tls-cert."),
-    click.option(
+    _connection(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        envvar="KAGENT_APPLY_NAMESPACE",
+        help="Default: $KAGENT_APPLY_NAMESPACE, or all that you may list.",
+    ),
+    _connection(
         "--token-file",
-        type=_FILE,
+        type=FILE,
         envvar="KAGENT_APPLY_TOKEN_FILE",
-        show_envvar=True,
-        help="File that contains a bearer token.",
+        help="Bearer token. Default: $KAGENT_APPLY_TOKEN_FILE.",
     ),
-    click.option(
+    _connection("--tls", is_flag=True, help="Use TLS with the system trust store."),
+    _connection("--tls-ca", type=FILE, help="CA bundle for verifying the server. Enables TLS."),
+    _connection("--tls-cert", type=FILE, help="Client certificate for mutual TLS."),
+    _connection("--tls-key", type=FILE, help="Private key for --tls-cert."),
+    _connection(
         "--timeout",
         type=_Seconds(0.001, 86_400),
         default=120,
-        show_default=True,
         metavar="SECONDS",
-        help="How long to wait for the server.",
+        help="How long to wait for the server. Default: 120.",
     ),
-    output_option,
+    output_option(FORMATS),
     color_option,
 )
 
-INSTANCE_HELP: Final = "ID can be shortened to its start or end, or be the agent's name, if that is unique."
-
 instance_argument = click.argument("instance_id", metavar="ID")
-namespace_option = click.option(
-    "-n",
-    "--namespace",
-    default="",
-    metavar="NAME",
-    envvar="KAGENT_APPLY_NAMESPACE",
-    show_envvar=True,
-    help="Namespace to look in. Defaults to all that you may list.",
-)
-limit_option = click.option(
-    "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="Maximum results. 0 lists all."
-)
+limit_option = click.option("--limit", type=click.IntRange(0), default=0, metavar="N", help="List at most N.")
 
 
 @dataclass(frozen=True, slots=True)
-class ClientOptions:
-    """The parsed connection and output options."""
+class ClientContext:
+    """The connection to the server, and the values of `--namespace`, `--output` and `--color`."""
 
-    server: str
-    client_arguments: dict[str, Any]
+    client: Client
+    namespace: str
     output: str
     screen: Screen
 
-    def connect(self) -> Client:
-        """Create a client for the server."""
-        from kagent_apply.client import Client  # Imported late so that --help works without grpcio.
+    def find(self, name: str) -> tuple[str, str]:
+        """Return the namespace and full ID of the instance that a command's ID argument refers to."""
+        return resolve_instance(self.client, self.namespace, name)
 
-        return Client(self.server, **self.client_arguments)
-
-    def print_response(self, response: Message, format_table: Callable[[Screen], str]) -> None:
+    def print_response(self, response: Message, format_text: Callable[[Screen], str]) -> None:
         """Print a response in the selected output format."""
-        is_table = self.output == "table"
-        text = format_table(self.screen) if is_table else serialize_response(response, self.output)
+        is_text = self.output == "text"
+        text = format_text(self.screen) if is_text else serialize_response(response, self.output)
         click.echo(text, color=self.screen.color)
 
     def print_list_notes(self, items: Sized, next_page: str, empty_message: str) -> None:
         """Report on stderr if a table is empty or a list was truncated."""
-        if not items and self.output == "table":
+        if not items and self.output == "text":
             click.echo(empty_message, err=True)
         if next_page:
             click.echo("more results are available; increase `--limit` to see them", err=True)
@@ -145,18 +132,17 @@ def detect_screen(color: str) -> Screen:
     return Screen(width, use_color(color, sys.stdout))
 
 
-def client_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add the connection and output flags, such as `--server` and `--output`, to a click command.
+def client_command(name: str) -> Callable[[Callable[..., None]], click.Command]:
+    """Make a command that has the connection and output options, and receives a `ClientContext` first."""
 
-    The command receives their values as a `ClientOptions` in its first argument.
-    """
+    def decorate(function: Callable[..., None]) -> click.Command:
+        @functools.wraps(function)
+        def call(server: str, namespace: str, output: str, color: str, **arguments: Any) -> None:
+            from kagent_apply.client import Client  # Imported late so that --help works without grpcio.
 
-    @functools.wraps(function)
-    def wrapper(server: str, output: str, color: str, **arguments: Any) -> None:
-        client_arguments = {name: arguments.pop(name, None) for name in _CLIENT_ARGUMENTS}
-        function(ClientOptions(server, client_arguments, output, detect_screen(color)), **arguments)
+            with Client(server, **{key: arguments.pop(key, None) for key in _CLIENT_ARGUMENTS}) as client:
+                function(ClientContext(client, namespace, output, detect_screen(color)), **arguments)
 
-    command: Callable[..., None] = wrapper
-    for option in reversed(_OPTIONS):
-        command = option(command)
-    return command
+        return click.command(name, cls=Command)(_OPTIONS(call))
+
+    return decorate

@@ -18,11 +18,19 @@ import click
 import kagent_render
 from kagent_apply.cli.conversations import converse, read_message
 from kagent_apply.cli.names import choose_agent, shorten_names
-from kagent_apply.cli.options import color_option, detect_screen, output_option
+from kagent_apply.cli.options import FILE, FORMATS, detect_screen
 from kagent_apply.cli.preview.servers import McpOptions, check_names, open_replacements, suggest_replacement
 from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.errors import ConfigError
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import (
+    Command,
+    ExitCode,
+    add_options,
+    color_option,
+    option_section,
+    output_option,
+    path_option,
+)
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 
@@ -33,13 +41,10 @@ if TYPE_CHECKING:
 
 _URL = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
 
-repo_option = click.option(
-    "--repo", default=".", metavar="PATH", help="Project directory. Defaults to the current one."
-)
-secrets_option = click.option(
-    "--secrets",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Kubernetes Secret manifests with the agent's credentials.",
+_model = option_section("Models and credentials")
+_servers = option_section("MCP servers")
+secrets_option = _model(
+    "--secrets", type=FILE, help="Kubernetes Secret manifests with the agents' credentials."
 )
 
 
@@ -49,22 +54,17 @@ def _validate_url(_context: click.Context, _parameter: click.Parameter, value: s
     return value
 
 
-_model_option = click.option(
-    "--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents."
+model_options = add_options(
+    _model("--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents."),
+    _model(
+        "--base-url",
+        default="",
+        metavar="URL",
+        callback=_validate_url,
+        help="Use this OpenAI-compatible endpoint. `codex` agents need its Responses API, and `claude` agents"
+        " need Anthropic's Messages API.",
+    ),
 )
-_base_url_option = click.option(
-    "--base-url",
-    default="",
-    metavar="URL",
-    callback=_validate_url,
-    help="Use this OpenAI-compatible endpoint instead of the configured provider. A `codex` agent needs its"
-    " Responses API, and a `claude` agent needs Anthropic's Messages API.",
-)
-
-
-def model_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add `--model` and `--base-url` to a click command."""
-    return _model_option(_base_url_option(function))
 
 
 def _parse_assignments(
@@ -83,17 +83,15 @@ def _parse_assignments(
 def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
     """Add `--mcp` and its related flags to a click command, which receives them as `mcp: McpOptions`."""
 
-    @click.option(
+    @_servers(
         "--mcp",
         multiple=True,
         metavar="NAME=URL|COMMAND|none",
         callback=_parse_assignments,
         help="Replace an MCP server with a URL or a stdio command, or leave it out. Can be repeated.",
     )
-    @click.option(
-        "--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Pass a variable to the commands."
-    )
-    @click.option(
+    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Pass a variable to the commands.")
+    @_servers(
         "--mcp-secrets", multiple=True, metavar="NAME", help="Send this server's Secrets to its new URL."
     )
     @functools.wraps(function)
@@ -124,9 +122,9 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
     return wrapper
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("agent", default="")
-@repo_option
+@path_option
 @click.option("-m", "--message", callback=read_message, help="Send one message and exit. `-` reads stdin.")
 @click.option("--continue", "resume", is_flag=True, help="Continue the latest conversation.")
 @secrets_option
@@ -140,11 +138,11 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
     help="Replace or add a skill from a local directory. Can be repeated.",
 )
 @mcp_options
-@output_option
+@output_option(FORMATS)
 @color_option
 def command(
     agent: str,
-    repo: str,
+    path: Path,
     message: str | None,
     resume: bool,
     secrets: Path | None,
@@ -157,10 +155,10 @@ def command(
 ) -> None:
     """Chat with an agent from the working tree. No commit, server or cluster is needed.
 
-    AGENT is an agent's name or NAMESPACE/NAME. Omit it if the project has one top-level agent.
+    AGENT is NAME or NAMESPACE/NAME. Omit it if the project has one top-level agent.
     The agent runs in local processes, without a sandbox.
-    In the chat, /reload applies your edits, /retry repeats the last message and /tools lists the tools.
-    /save-test NAME saves the conversation as a case for `kagent-apply test`.
+    In the chat, /reload applies your edits, /retry repeats the last message, /tools lists the tools and
+    /save-test NAME saves a test case.
 
     Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
     These variables are sent only to their provider's own host.
@@ -175,7 +173,7 @@ def command(
     if re.search(r"[\s?]", agent):
         raise ConfigError("the argument must be an agent's name", "to send a message, use `-m MESSAGE`")
     directories = {name: Path(os.path.expanduser(it)) for name, it in skills.items()}  # noqa: PTH111 - cannot raise
-    workspace = Workspace(open_project(repo).path, directories, color)
+    workspace = Workspace(open_project(path).path, directories, color)
     if workspace.report_errors(agent):
         raise click.exceptions.Exit(ExitCode.FINDINGS)
 
@@ -215,9 +213,9 @@ def command(
         if message is None:
             short = instance.id[-8:]
             click.echo(f"Details: kagent-apply transcript {short}, kagent-apply logs {short}", err=True)
-        again = ["kagent-apply", "run", "--continue", *(["--repo", repo] if repo != "." else [])]
+        again = ["kagent-apply", "run", "--continue", *(["--path", str(path)] if path != Path() else [])]
         again += ["--secrets", str(secrets)] if secrets else []
-        again += (word for name, path in skills.items() for word in ("--skill", f"{name}={path}"))
+        again += (word for name, it in skills.items() for word in ("--skill", f"{name}={it}"))
         again += _repeat_mcp_options(mcp)
         terminal = Terminal(
             session.client,
@@ -290,13 +288,13 @@ class _Development:
         return self.session.client.get(self.session.instance.namespace, instance_id).prepared_revision
 
 
-def open_project(repo: str) -> Project:
-    """Open the one project at `repo`. Raise ConfigError or RenderError if there is not exactly one."""
-    projects = kagent_render.Project.discover(repo)
+def open_project(path: Path) -> Project:
+    """Open the one project at `path`. Raise ConfigError or RenderError if there is not exactly one."""
+    projects = kagent_render.Project.discover(path)
     if len(projects) > 1:
-        options = ", ".join(f"`--repo {shlex.quote(os.path.relpath(it.path))}`" for it in projects)
-        raise ConfigError(f"`{repo}` contains {len(projects)} projects", printable(f"pass one of {options}"))
-    return projects[0] if projects else kagent_render.Project.open(repo)  # `open` reports that there is none
+        options = ", ".join(f"`--path {shlex.quote(os.path.relpath(it.path))}`" for it in projects)
+        raise ConfigError(f"`{path}` contains {len(projects)} projects", printable(f"pass one of {options}"))
+    return projects[0] if projects else kagent_render.Project.open(path)  # `open` reports that there is none
 
 
 def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:

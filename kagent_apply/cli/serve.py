@@ -6,7 +6,7 @@ import logging
 import os
 import signal
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
-from kagent_render.common.console import ExitCode, print_error
+from kagent_render.common.console import Command, Decorator, ExitCode, Option, add_options, print_error
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.diagnostics.text import printable
 
@@ -31,48 +31,37 @@ _CLUSTER_MODES: Final = {
 }
 
 
-def _setting_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add a flag for each setting.
+def setting_options(*, hidden: bool = False) -> Decorator:
+    """Return a decorator that adds `--config` and a flag for each setting.
 
     Flags default to None, so that an omitted flag does not override the environment or the config file.
     """
-    for name, field in reversed(Settings.model_fields.items()):
-        extra = field.json_schema_extra if isinstance(field.json_schema_extra, dict) else {}
-        help_text = f"{field.description}{_format_default(field.default)}"
-        if field.annotation is bool:
-            option = click.option(
-                f"{flag_name(name)}/--no-{flag_name(name)[2:]}", name, default=None, help=help_text
+    options = [click.option("--config", type=Path, metavar="FILE", help="YAML settings file.")]
+    for name, field in Settings.model_fields.items():
+        assert isinstance(field.json_schema_extra, dict)
+        text = str(field.description)
+        if field.default:
+            text += f" Default: {str(field.default).removesuffix('.0')}" + (
+                "" if field.default == "." else "."
             )
-        else:
-            option = click.option(flag_name(name), name, metavar=str(extra["metavar"]), help=help_text)
-        function = option(function)
-    return function
+        flag: dict[str, Any] = {"is_flag": field.annotation is bool, **field.json_schema_extra}
+        options.append(
+            click.option(flag_name(name), cls=Option, default=None, help=text, hidden=hidden, **flag)
+        )
+    return add_options(*options)
 
 
-def _format_default(value: object) -> str:
-    if value in (None, "", (), False):
-        return ""
-    return f"  [default: {value:g}]" if isinstance(value, float) else f"  [default: {value}]"
-
-
-@click.command(context_settings={"max_content_width": 110})
-@click.option(
-    "--config",
-    type=click.Path(path_type=Path),
-    metavar="FILE",
-    help="YAML settings file. Can also be set with KAGENT_APPLY_CONFIG.",
-)
-@_setting_options
+@click.command(cls=Command)
+@setting_options()
 def command(config: Path | None, **flags: Any) -> None:
     """Run the server for the agents in a Git repository or a Kubernetes cluster.
 
-    Each flag is also a key in the --config file and an environment variable: `--tls-cert` is `tls-cert` and
-    KAGENT_APPLY_TLS_CERT. Flags override variables, and variables override the file.
+    Each option is also an environment variable, such as KAGENT_APPLY_TLS_CERT, and a key in the --config
+    file, such as `tls-cert`. Options override variables, and variables override the file.
 
-    \b
-    SIGTERM, SIGINT   Finish running requests and exit.
-    SIGHUP            Poll Git, reload tokens, keys, policy and Secrets, and reopen the audit log.
-    """  # noqa: D301
+    SIGTERM and SIGINT finish running requests and exit. SIGHUP polls for changes, reloads tokens, keys,
+    policy and Secrets, and reopens the audit log.
+    """
     try:
         with capture_signals() as signals:
             drained = _run(_load_settings(config, flags), signals)

@@ -49,7 +49,7 @@ class Terminal:
     namespace: str
     instance_id: str
     screen: Screen
-    output: str = "table"
+    output: str = "text"
     send_command: str = ""
     """The command that hints suggest for sending another message, if it is not `kagent-apply send ID`."""
     on_switch: Callable[[str], None] | None = None
@@ -176,7 +176,7 @@ class Terminal:
     def _show_reply(self, view: View, task: a2a_pb2.Task, shown: str) -> str:
         """Print the part of the reply that follows `shown`, and return the whole reply."""
         reply = reply_text(task)
-        if self.output == "table" and reply != shown:
+        if self.output == "text" and reply != shown:
             text = sanitize(reply.removeprefix(shown))
             is_json = any(part.media_type == "application/json" for it in task.artifacts for part in it.parts)
             view.write(f"```json\n{text}\n```" if is_json and isinstance(view, MarkdownView) else text)
@@ -200,7 +200,7 @@ class Terminal:
                 approvals.show_call(call)
         elif task.status.state in WAITING_STATES:
             click.echo(f"? {sanitize(_status_text(task))}", err=True)
-        if self.output != "table":
+        if self.output != "text":
             click.echo(serialize_values(self._describe(task), self.output))
         return task
 
@@ -245,7 +245,7 @@ class Terminal:
             return []
 
     def _open_view(self) -> View:
-        if self.screen.width is None or self.output != "table":
+        if self.screen.width is None or self.output != "text":
             return PlainView()
         return MarkdownView(self.screen.color)
 
@@ -272,7 +272,7 @@ class Terminal:
         tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=_RECENT_TURNS).tasks
         click.echo("Ctrl-C cancels a turn, Alt-Enter adds a line, Ctrl-D exits.", err=True)
         click.echo("/help lists the commands.", err=True)
-        for task in reversed(tasks if self.output == "table" else ()):
+        for task in reversed(tasks if self.output == "text" else ()):
             text = "".join(part.text for message in task.history[:1] for part in message.parts)
             click.echo(f"\n> {sanitize(text)}", err=True)
             with closing(self._open_view()) as view:

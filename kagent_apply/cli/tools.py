@@ -13,9 +13,9 @@ import click
 
 import kagent_render
 from kagent_apply.cli.preview.servers import McpOptions, check_names, list_tools, open_replacements
-from kagent_apply.cli.run import mcp_options, open_project, repo_option, secrets_option
+from kagent_apply.cli.run import mcp_options, open_project, secrets_option
 from kagent_apply.errors import ConfigError, describe_os_error
-from kagent_render.common.console import ExitCode, print_error
+from kagent_render.common.console import Command, ExitCode, path_option, print_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
@@ -32,12 +32,12 @@ def command() -> None:
     """Pin the tools of MCP servers, and check them for drift."""
 
 
-@command.command()
+@command.command(cls=Command)
 @_servers_argument
-@repo_option
+@path_option
 @secrets_option
 @mcp_options
-def pin(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions) -> None:
+def pin(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOptions) -> None:
     """Write each server's tools to .kagent/tools/NAMESPACE/SERVER.yaml.
 
     SERVER is NAME or NAMESPACE/NAME. By default, all servers that agents use are pinned. If one fails, no
@@ -45,7 +45,7 @@ def pin(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions
     """
     from kagent_runtime.engine import write_durably
 
-    project = open_project(repo)
+    project = open_project(path)
     servers = _select(project, names, mcp, lambda server: server.is_used)
     with _connect(mcp, secrets) as fetch:
         pins = [(server, fetch(server)) for server in servers]
@@ -62,19 +62,19 @@ def pin(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions
         click.echo("Run `kagent-render render`, then review the change with `kagent-render diff`.", err=True)
 
 
-@command.command()
+@command.command(cls=Command)
 @_servers_argument
-@repo_option
+@path_option
 @secrets_option
 @mcp_options
-def check(names: tuple[str, ...], repo: str, secrets: Path | None, mcp: McpOptions) -> None:
+def check(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOptions) -> None:
     """Compare each server's tools with its pin.
 
     By default, all servers that have a pin are checked. The exit code is 1 if one has drifted, and 2 if one
     cannot be checked.
     """
     status = ExitCode.CLEAN
-    servers = _select(open_project(repo), names, mcp, lambda server: bool(server.pin or server.pin_error))
+    servers = _select(open_project(path), names, mcp, lambda server: bool(server.pin or server.pin_error))
     with _connect(mcp, secrets) as fetch:
         for server in servers:
             try:

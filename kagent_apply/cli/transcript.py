@@ -13,38 +13,32 @@ from typing import Any
 
 import click
 
-from kagent_apply.cli.names import matches_agent, matches_id, resolve_instance
-from kagent_apply.cli.options import (
-    INSTANCE_HELP,
-    ClientOptions,
-    client_options,
-    instance_argument,
-    namespace_option,
-)
+from kagent_apply.cli.names import matches_agent, matches_id
+from kagent_apply.cli.options import ClientContext, client_command, instance_argument
 from kagent_apply.cli.output import describe_kind, format_tokens, serialize_values
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_render.common.diagnostics.text import printable
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("transcript")
 @instance_argument
-@namespace_option
-@client_options
-def transcript(options: ClientOptions, namespace: str, instance_id: str) -> None:
+def transcript(context: ClientContext, instance_id: str) -> None:
     """Show each turn with complete tool arguments, results, approvers, sub-agent calls and usage.
 
     If the server does not have the instance, the conversations of `kagent-apply run` are searched.
     """
     try:
-        with options.connect() as client:
-            instance = resolve_instance(client, namespace, instance_id)
-            turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]
+        instance = context.find(instance_id)
+        turns = [
+            context.client.get_turn(*instance, it.id)
+            for it in reversed(context.client.list_tasks(*instance).tasks)
+        ]
     except RequestError:
         if not (found := _find_local(instance_id, list(_state_home().glob("*/conversations/*")))):
             raise
         turns = _read_turns(*found)
-    if options.output != "table":
-        click.echo(serialize_values({"turns": turns}, options.output))
+    if context.output != "text":
+        click.echo(serialize_values({"turns": turns}, context.output))
     elif turns:
         click.echo("\n\n".join("\n".join(map(printable, _format_turn(turn))) for turn in turns))
     else:

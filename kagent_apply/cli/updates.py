@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import click
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
-from kagent_apply.cli.names import resolve_agent, resolve_instance
-from kagent_apply.cli.options import INSTANCE_HELP, ClientOptions, client_options, namespace_option
+from kagent_apply.cli.names import resolve_agent
+from kagent_apply.cli.options import ClientContext, client_command
 from kagent_apply.errors import RequestError
 from kagent_render.common.console import ExitCode, print_error
 
@@ -43,16 +43,12 @@ def _agent(instance: AgentInstance) -> tuple[str, str, str]:
     return instance.namespace, instance.harness.name, instance.agent_template.name
 
 
-@click.command(epilog=INSTANCE_HELP)
+@client_command("update")
 @click.argument("instance_id", metavar="[ID]", default="")
 @click.option("--agent", default="", metavar="NAME", help="Update all outdated instances of this agent.")
 @click.option("--all-creators", is_flag=True, help="With --agent, include other callers' instances.")
 @click.option("--dry-run", is_flag=True, help="Only show what would be updated.")
-@namespace_option
-@client_options
-def update(
-    options: ClientOptions, instance_id: str, agent: str, all_creators: bool, dry_run: bool, namespace: str
-) -> None:
+def update(context: ClientContext, instance_id: str, agent: str, all_creators: bool, dry_run: bool) -> None:
     """Move instances to their agent's current revision, and keep their conversations.
 
     An update is refused while a task is running or waiting for approval, and if the engine or the Dedicated
@@ -61,27 +57,26 @@ def update(
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
     refused = False
-    with options.connect() as client:
-        if agent:
-            wanted = tuple(resolve_agent(client, namespace, agent))
-            listed = client.list_instances(wanted[0], all_creators=all_creators).agent_instances
-            outdated = find_outdated(client, wanted[0], (it for it in listed if _agent(it) == wanted))
-            names = [(wanted[0], it) for it in outdated]
-        else:
-            names = [resolve_instance(client, namespace, instance_id)]
-        for name in names:
-            try:
-                result = client.update(*name, dry_run=dry_run)
-            except RequestError as error:
-                print_error(f"{name[1]}: {error.message}", error.hint)
-                refused = True
-                continue
-            before, after = (
-                it.removeprefix("sha256:")[:12] for it in (result.previous_revision, result.revision)
-            )
-            change = f"{'would move' if dry_run else 'moved'} from {before} to {after}"
-            text = f"{name[1]} {'is up to date' if before == after else change}"
-            options.print_response(result, lambda _screen, text=text: text)  # type: ignore[misc]
+    if agent:
+        wanted = tuple(resolve_agent(context.client, context.namespace, agent))
+        listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
+        outdated = find_outdated(context.client, wanted[0], (it for it in listed if _agent(it) == wanted))
+        names = [(wanted[0], it) for it in outdated]
+    else:
+        names = [context.find(instance_id)]
+    for name in names:
+        try:
+            result = context.client.update(*name, dry_run=dry_run)
+        except RequestError as error:
+            print_error(f"{name[1]}: {error.message}", error.hint)
+            refused = True
+            continue
+        before, after = (
+            it.removeprefix("sha256:")[:12] for it in (result.previous_revision, result.revision)
+        )
+        change = f"{'would move' if dry_run else 'moved'} from {before} to {after}"
+        text = f"{name[1]} {'is up to date' if before == after else change}"
+        context.print_response(result, lambda _screen, text=text: text)  # type: ignore[misc]
     if not names:
         click.echo("no instance is outdated", err=True)
     if refused:

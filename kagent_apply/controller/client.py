@@ -122,9 +122,7 @@ def _call(verb: str, resource: Resource, request: Callable[..., Any], **options:
     return response
 
 
-def load_configuration(
-    kubeconfig: Path | None, context: str, environment: Mapping[str, str]
-) -> client.Configuration:
+def load_configuration(kubeconfig: Path | None, environment: Mapping[str, str]) -> client.Configuration:
     """Load credentials from `kubeconfig`, else from the Pod's service account, else from the user's file.
 
     This does not contact the server or modify a file. Raises KubernetesError.
@@ -133,12 +131,12 @@ def load_configuration(
     configuration.retries = False
     is_pod = bool(environment.get("KUBERNETES_SERVICE_HOST")) and _POD_TOKEN.is_file()
     path = kubeconfig or environment.get("KUBECONFIG") or Path.home() / ".kube" / "config"
-    load: Any = partial(config.load_kube_config, str(path), context or None, persist_config=False)
-    if is_pod and kubeconfig is None and not context:
+    load: Any = partial(config.load_kube_config, str(path), persist_config=False)
+    if is_pod and kubeconfig is None:
         load, path = config.load_incluster_config, _POD_TOKEN
     try:
         load(client_configuration=configuration)
     except Exception:  # A malformed file can make the loader raise any exception.
-        hint = "check the file and the context name with `kubectl --kubeconfig`"
+        hint = "check the file and its current context with `kubectl --kubeconfig`"
         raise KubernetesError(f"cannot load the cluster's credentials from `{path}`", hint) from None
     return configuration

@@ -51,7 +51,7 @@ class Controller:
         on_revision: Callable[[RevisionEvent], None],
         on_event: EventHandler,
     ) -> None:
-        configuration = load_configuration(settings.kubeconfig, settings.kube_context, os.environ)
+        configuration = load_configuration(settings.kubeconfig, os.environ)
         api = Kubernetes(configuration, settings.namespaces)
         self._settings = settings
         self._drivers = drivers

@@ -34,7 +34,11 @@ _STOPPING: Final = RpcFailure(
 
 @dataclass(frozen=True, slots=True)
 class ServerLimits:
-    """The server's resource limits. Durations are in seconds; see `Settings` for details."""
+    """The server's resource limits. Durations are in seconds.
+
+    Requests that follow a task count as streams, and have no timeout. Lifecycle requests beyond
+    `max_waiting_operations` are queued.
+    """
 
     max_waiting_operations: int = 64
     max_concurrent_rpcs: int = 1_000
@@ -48,12 +52,9 @@ class ServerLimits:
     def from_settings(cls, settings: Settings) -> ServerLimits:
         """Return the configured limits."""
         return cls(
-            max_waiting_operations=settings.max_waiting_operations,
-            max_concurrent_rpcs=settings.max_concurrent_rpcs,
             max_streams=settings.max_streams,
             max_connections=max_connections(),
             max_request_bytes=settings.max_request_bytes,
-            max_rpc_timeout=settings.max_rpc_timeout,
         )
 
 

@@ -109,7 +109,6 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
         ("oidc_jwks", "oidc_issuer"),
         ("client_cert_identity", "tls_client_ca"),
         ("kubeconfig", "cluster"),
-        ("kube_context", "cluster"),
         ("namespaces", "cluster"),
         ("exclusive_namespaces", "cluster"),
     ):

@@ -7,6 +7,7 @@ import os
 import posixpath
 import re
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
@@ -89,8 +90,19 @@ CertificateFields = Annotated[tuple[Literal["uri", "common-name"], ...], BeforeV
 Namespaces = Annotated[tuple[str, ...], AfterValidator(_validate_namespaces), BeforeValidator(_split_commas)]
 
 
-def _setting(default: Any, metavar: str, description: str) -> Any:
-    return Field(default, description=description, json_schema_extra={"metavar": metavar})
+def _setting(section: str, default: Any, metavar: str, description: str) -> Any:
+    return Field(default, description=description, json_schema_extra={"section": section, "metavar": metavar})
+
+
+_agents = partial(_setting, "Agents")
+_instances = partial(_setting, "Instances")
+_listeners = partial(_setting, "Listeners")
+_local = partial(_setting, "Local backend")
+_substrate = partial(_setting, "Substrate")
+_cluster = partial(_setting, "Cluster")
+_access = partial(_setting, "Access control")
+_limits = partial(_setting, "Limits")
+_monitoring = partial(_setting, "Monitoring")
 
 
 class Settings(BaseModel):
@@ -102,167 +114,110 @@ class Settings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
-    # Repository
-    repo: str = _setting(
-        ".", "PATH|URL", "Git repository with the rendered revisions, or one of its project directories."
+    repo: str = _agents(".", "PATH|URL", "Git repository, or a project directory in one.")
+    ref: str = _agents("HEAD", "REF", "Branch, tag or commit to serve.")
+    root: Annotated[str, AfterValidator(_validate_root)] = _agents(
+        "", "PATH", "Serve only the project in this directory of the repository."
     )
-    ref: str = _setting("HEAD", "REF", "Branch, tag or commit to serve.")
-    root: Annotated[str, AfterValidator(_validate_root)] = _setting(
-        "", "PATH", "Serve only the project in this directory of the repository. Default: all projects."
+    poll: Seconds = _agents(30.0, "SECONDS", "How often to look for changes; at most 10 with --cluster.")
+
+    state: Path | None = _instances(None, "DIR", "State directory. Default: one under ~/.local/state.")
+    store: Annotated[str, AfterValidator(_validate_store)] = _instances(
+        "", "URL", "sqlite:///PATH or postgresql://…. Default: SQLite in --state."
     )
-    poll: Seconds = _setting(
-        30.0, "SECONDS", "How often to check for new commits. A cluster is polled at least every 10 s."
+    on_new_revision: Literal["keep", "update"] = _instances(
+        "keep", "ACTION", "`keep` an instance's revision, or `update` it before its next turn."
+    )
+    idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] = _instances(
+        900.0, "SECONDS", "Pause an idle instance until its next message; 0 disables."
+    )
+    delete_idle_after: Duration | None = _instances(
+        None, "DURATION", "Delete instances unused for this long, such as `12h` or `30d`."
     )
 
-    # Listener
-    listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "Address of the gRPC API.")
-    http_listen: Listen = _setting(
-        "127.0.0.1:0", "HOST:PORT", "Address for A2A over JSON-RPC and REST. Port 0 picks a free port."
+    listen: Listen = _listeners(DEFAULT_LISTEN, "HOST:PORT", "gRPC API.")
+    http_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "A2A over HTTP. Port 0 picks a free port.")
+    advertise_grpc: OptionalListen = _listeners("", "HOST:PORT", "gRPC address to put on agent cards.")
+    advertise_http: Annotated[str, AfterValidator(_validate_base_url)] = _listeners(
+        "", "URL", "Base URL to put on agent cards."
     )
-    advertise_grpc: OptionalListen = _setting(
-        "", "HOST:PORT", "gRPC address to put on agent cards. Defaults to --listen."
-    )
-    advertise_http: Annotated[str, AfterValidator(_validate_base_url)] = _setting(
-        "", "URL", "Base URL to put on agent cards. Defaults to that of --http-listen."
-    )
-    tools_listen: Listen = _setting(
-        "127.0.0.1:0", "HOST:PORT", "Address at which actors call their Dedicated sub-agents."
-    )
-    tools_plaintext: bool = _setting(
-        False, "", "Serve --tools-listen without TLS, even if --tls-cert is set."
-    )
-    tls_cert: Path | None = _setting(None, "FILE", "Server certificate chain. Reloaded when it changes.")
-    tls_key: Path | None = _setting(None, "FILE", "Private key for --tls-cert.")
-    tls_client_ca: Path | None = _setting(
-        None, "FILE", "CA bundle for verifying client certificates. Makes mutual TLS mandatory."
+    tools_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "Calls of agents to Dedicated sub-agents.")
+    tools_plaintext: bool = _listeners(False, "", "Serve --tools-listen without TLS.")
+    tls_cert: Path | None = _listeners(None, "FILE", "Certificate chain. Reloaded when it changes.")
+    tls_key: Path | None = _listeners(None, "FILE", "Private key for --tls-cert.")
+    tls_client_ca: Path | None = _listeners(None, "FILE", "CA bundle for clients. Requires mutual TLS.")
+    drain: Annotated[float, Field(ge=0, le=3_600, allow_inf_nan=False)] = _listeners(
+        25.0, "SECONDS", "How long to wait for running requests at shutdown."
     )
 
-    # Storage
-    state: Path | None = _setting(
-        None, "DIRECTORY", "State directory. Defaults to one under XDG_STATE_HOME or ~/.local/state."
+    secrets: Path | None = _local(None, "FILE", "Kubernetes Secret manifests with the agents' credentials.")
+    model: str = _local("", "NAME", "Use this model for every agent.")
+    base_url: Annotated[str, AfterValidator(_validate_base_url)] = _local(
+        "", "URL", "Use this OpenAI-compatible endpoint for every agent."
     )
-    store: Annotated[str, AfterValidator(_validate_store)] = _setting(
-        "", "URL", "Instance database: sqlite:///PATH or postgresql://…. Defaults to SQLite in --state."
+    commands: Path | None = _local(None, "FILE", "YAML file that maps images to local commands.")
+    echo: bool = _local(False, "", "Replace every agent with one that echoes messages.")
+
+    substrate: Annotated[str, AfterValidator(_validate_substrate)] = _substrate(
+        EMBEDDED, "ADDRESS", "dns:///HOST:PORT, or `embedded` for the local backend."
+    )
+    target: Literal["ate.dev/v1alpha1", "ateapi/v1"] = _substrate(
+        "ateapi/v1", "TARGET", "Substrate's API: ateapi/v1 or ate.dev/v1alpha1."
+    )
+    substrate_router: OptionalListen = _substrate("", "HOST:PORT", "Router that forwards messages to agents.")
+    substrate_ca: Path | None = _substrate(None, "FILE", "CA bundle for Substrate and its router.")
+    substrate_cert: Path | None = _substrate(None, "FILE", "Client certificate. Reloaded when it changes.")
+    substrate_key: Path | None = _substrate(None, "FILE", "Its private key, if in a separate file.")
+    substrate_token: Path | None = _substrate(None, "FILE", "Bearer token. Reloaded when it changes.")
+    substrate_plaintext: bool = _substrate(False, "", "Connect without TLS.")
+    substrate_timeout: Annotated[float, Field(ge=1, le=600, allow_inf_nan=False)] = _substrate(
+        120.0, "SECONDS", "How long starting or suspending an agent may take."
     )
 
-    # Actors
-    substrate: Annotated[str, AfterValidator(_validate_substrate)] = _setting(
-        EMBEDDED, "embedded|dns:///HOST:PORT", "Address of Substrate, or `embedded` for the local backend."
-    )
-    target: Literal["ate.dev/v1alpha1", "ateapi/v1"] = _setting(
-        "ateapi/v1", "TARGET", "API version of the external Substrate: ate.dev/v1alpha1 or ateapi/v1."
-    )
-    substrate_ca: Path | None = _setting(
-        None, "FILE", "CA bundle for verifying Substrate. Defaults to the system trust store."
-    )
-    substrate_cert: Path | None = _setting(
-        None, "FILE", "Client certificate for Substrate and its router. Reloaded when it changes."
-    )
-    substrate_key: Path | None = _setting(
-        None, "FILE", "Private key for --substrate-cert, if it is in a separate file."
-    )
-    substrate_token: Path | None = _setting(
-        None, "FILE", "Bearer token for Substrate, such as a ServiceAccount token. Reloaded when it changes."
-    )
-    substrate_plaintext: bool = _setting(False, "", "Connect to Substrate without TLS.")
-    substrate_router: OptionalListen = _setting(
-        "",
-        "HOST:PORT",
-        "Substrate router that forwards messages to actors. The --substrate-* TLS options apply.",
-    )
-    substrate_timeout: Annotated[float, Field(ge=1, le=600, allow_inf_nan=False)] = _setting(
-        120.0, "SECONDS", "How long starting or suspending one actor may take."
-    )
-    secrets: Path | None = _setting(
-        None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."
-    )
-    model: str = _setting("", "NAME", "Use this model for every agent. Local backend only.")
-    base_url: Annotated[str, AfterValidator(_validate_base_url)] = _setting(
-        "", "URL", "Use this OpenAI-compatible endpoint for every agent. Local backend only."
-    )
-    commands: Path | None = _setting(
-        None, "FILE", "YAML file that maps images to local commands. Local backend only."
-    )
-    echo: bool = _setting(False, "", "Replace every agent with one that echoes messages. Local backend only.")
-    on_new_revision: Literal["keep", "update"] = _setting(
-        "keep", "keep|update", "`update` moves an instance to the current revision before its next turn."
-    )
-    delete_idle_after: Duration | None = _setting(
-        None, "DURATION", "Delete instances that have not been used for this long, such as `12h` or `30d`."
-    )
-    idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] = _setting(
-        900.0, "SECONDS", "Suspend an actor after this long without a task; 0 disables. A message wakes it."
-    )
-
-    # Controller
-    cluster: bool = _setting(
+    cluster: bool = _cluster(
         False, "", "Serve the PreparedRevisions in the cluster. --repo then only supplies vendored skills."
     )
-    kubeconfig: Path | None = _setting(
-        None, "FILE", "Kubeconfig file. Defaults to the Pod's service account, then KUBECONFIG."
+    kubeconfig: Path | None = _cluster(None, "FILE", "Default: the Pod's service account, then $KUBECONFIG.")
+    namespaces: Namespaces = _cluster((), "NAME,…", "Namespaces to serve. Default: all.")
+    exclusive_namespaces: Namespaces = _cluster(
+        (), "NAME,…", "Namespaces that no other service uses, for garbage collection."
     )
-    kube_context: str = _setting("", "NAME", "Kubeconfig context. Defaults to the current context.")
-    cluster_writes: Literal["all", "status", "nothing"] = _setting(
-        "all", "all|status|nothing", "What the controller may change. `all` includes garbage collection."
+    cluster_writes: Literal["all", "status", "nothing"] = _cluster(
+        "all", "WHAT", "Write `nothing`, `status`, or `all`, which adds garbage collection."
     )
-    namespaces: Namespaces = _setting((), "NAMESPACE,…", "Namespaces to serve. Default: all namespaces.")
-    exclusive_namespaces: Namespaces = _setting(
-        (), "NAMESPACE,…", "Namespaces that no other service uses. Used for garbage collection."
-    )
-    cluster_grace: Seconds = _setting(
-        600.0, "SECONDS", "How long an ActorTemplate must be unused before it is deleted."
-    )
+    cluster_grace: Seconds = _cluster(600.0, "SECONDS", "How long to keep an unused ActorTemplate.")
 
-    # Access control
-    tokens: Path | None = _setting(None, "FILE", "TokenList file. Enables static bearer tokens.")
-    oidc_issuer: str = _setting("", "URL", "Issuer URL. Enables OIDC authentication.")
-    oidc_audiences: Strings = _setting((), "NAME,…", "Accepted values of an OIDC token's `aud` claim.")
-    oidc_groups_claim: str = _setting("", "CLAIM", "OIDC claim that lists the caller's groups.")
-    oidc_prefix: str = _setting("", "TEXT", "Prefix to add to OIDC subjects and groups.")
-    oidc_jwks: Path | None = _setting(
-        None, "FILE", "JWKS file with the issuer's keys. By default, keys are fetched by OIDC discovery."
+    tokens: Path | None = _access(None, "FILE", "TokenList file. Enables static bearer tokens.")
+    oidc_issuer: str = _access("", "URL", "Issuer URL. Enables OIDC authentication.")
+    oidc_audiences: Strings = _access((), "NAME,…", "Accepted values of the `aud` claim.")
+    oidc_groups_claim: str = _access("", "CLAIM", "Claim that lists the caller's groups.")
+    oidc_prefix: str = _access("", "TEXT", "Prefix to add to OIDC subjects and groups.")
+    oidc_jwks: Path | None = _access(None, "FILE", "The issuer's keys, instead of OIDC discovery.")
+    oidc_ca: Path | None = _access(None, "FILE", "CA bundle for the issuer.")
+    client_cert_identity: CertificateFields = _access(
+        (), "FIELD,…", "Certificate fields that identify a caller: uri, common-name."
     )
-    oidc_ca: Path | None = _setting(None, "FILE", "CA bundle for verifying the OIDC issuer's server.")
-    client_cert_identity: CertificateFields = _setting(
-        (), "uri|common-name,…", "Client certificate fields that identify the caller, in priority order."
-    )
-    policy: Path | None = _setting(
+    policy: Path | None = _access(
         None, "FILE", "AccessPolicy file. By default, callers can manage their own instances anywhere."
     )
-    audit: Path | None = _setting(None, "FILE", "Append a JSON audit record to this file for each request.")
+    audit: Path | None = _access(None, "FILE", "Append a JSON record of each request to this file.")
 
-    # Limits
-    rate_limit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = _setting(
-        None, "NUMBER", "Maximum requests per second per caller. The burst size is ten times this value."
+    rate_limit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = _limits(
+        None, "N", "Requests per second per caller, in bursts of up to ten times as many."
     )
-    max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "Maximum concurrent requests per caller.")
-    max_checkpoints: Count = _setting(100, "NUMBER", "Maximum checkpoints per instance.")
-    max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "Maximum concurrent requests in total.")
-    max_streams: Count = _setting(
-        4_000, "NUMBER", "Maximum requests that follow a task. Not counted in --max-concurrent-rpcs."
-    )
-    max_waiting_operations: Count = _setting(
-        64, "NUMBER", "Maximum create, suspend, resume and delete requests handled at once. Others queue."
-    )
-    max_rpc_timeout: Seconds = _setting(
-        300.0, "SECONDS", "Maximum and default request timeout. Waiting for an agent's reply is exempt."
-    )
-    max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
-        1 << 20, "BYTES", "Maximum size of a request message."
+    max_rpcs_per_caller: Count | None = _limits(None, "N", "Concurrent requests per caller.")
+    max_streams: Count = _limits(4_000, "N", "Requests that follow a task, in total.")
+    max_checkpoints: Count = _limits(100, "N", "Checkpoints per instance.")
+    max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _limits(
+        1 << 20, "N", "Size of a request."
     )
 
-    # Monitoring and shutdown
-    metrics_listen: OptionalListen = _setting(
-        "", "HOST:PORT", "Serve /metrics, /livez and /readyz over HTTP at this address."
+    metrics_listen: OptionalListen = _monitoring("", "HOST:PORT", "Serve /metrics, /livez and /readyz.")
+    log_format: Literal["auto", "json", "text"] = _monitoring(
+        "auto", "FORMAT", "json, text, or auto for text on a terminal."
     )
-    log_format: Literal["auto", "json", "text"] = _setting(
-        "auto", "auto|json|text", "Log format. `auto` uses text on a terminal and JSON otherwise."
-    )
-    log_level: Literal["debug", "info", "warning", "error"] = _setting(
-        "info", "LEVEL", "Minimum log level: debug, info, warning or error."
-    )
-    drain: Annotated[float, Field(ge=0, le=3_600, allow_inf_nan=False)] = _setting(
-        25.0, "SECONDS", "How long to wait for running requests at shutdown."
+    log_level: Literal["debug", "info", "warning", "error"] = _monitoring(
+        "info", "LEVEL", "debug, info, warning or error."
     )
 
     @property

@@ -12,13 +12,15 @@ from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
     CliOptions,
-    max_size_option,
+    lock_options,
+    path_argument,
     shared_options,
+    source_options,
     update_images_option,
 )
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_subject_counts, print_reports
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import Command, ExitCode
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:
@@ -26,10 +28,10 @@ if TYPE_CHECKING:
     from kagent_render.project import CheckResult
 
 
-@click.command()
-@shared_options((*FORMATS, *CI_FORMATS))
-@max_size_option
-@update_images_option
+@click.command(cls=Command)
+@shared_options(
+    path_argument, source_options, lock_options, update_images_option, formats=(*FORMATS, *CI_FORMATS)
+)
 def command(options: CliOptions) -> None:
     """Check that the rendered files are up to date, without changing them.
 

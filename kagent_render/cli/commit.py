@@ -7,7 +7,14 @@ import sys
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
+from kagent_render.cli.options import (
+    CliOptions,
+    lock_options,
+    path_argument,
+    rev_option,
+    shared_options,
+    update_images_option,
+)
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
     build_document,
@@ -18,15 +25,14 @@ from kagent_render.cli.report import (
     print_summary,
     subjects_to_json,
 )
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import Command, ExitCode
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.gitops.branch import CommitRequest, CommitResult, commit_output
 from kagent_render.pipeline.results import exit_code_for
 
 
-@click.command()
-@shared_options(hidden=SOURCE_FLAGS - {"--rev"})
-@update_images_option
+@click.command(cls=Command)
+@shared_options(path_argument, rev_option, lock_options, update_images_option)
 @click.option("--branch", required=True, metavar="NAME", help="Branch to commit to. Created if missing.")
 @click.option(
     "--push",
@@ -56,12 +62,8 @@ def command(
     This renders HEAD, or the revision given by `--rev`, and does not touch the working tree or the index. It
     commits only if the output changed. With `--locked`, it exits with 1 instead of committing.
     """
-    if options.staged or options.stdin is not None:
-        raise click.UsageError("`commit` does not accept `--staged` or `-f`")
     if options.offline and remote is not None:
         raise click.UsageError("`--push` cannot be used with `--offline`")
-    if message is not None and "\0" in message:
-        raise click.UsageError("the commit message must not contain a NUL character")
     request = CommitRequest(
         branch, remote, message, keep_going, forward, dry_run or options.locked, allow_empty
     )

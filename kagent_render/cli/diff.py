@@ -8,10 +8,15 @@ from pathlib import Path
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    offline_option,
+    shared_options,
+    staged_option,
+)
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_json, print_diagnostics
-from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.console import Command, ExitCode, path_option, use_color
 from kagent_render.common.diagnostics.model import serialize_diagnostic
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
@@ -24,20 +29,11 @@ from kagent_render.review.text import format_text
 from kagent_render.sources.git.repository import RepositoryError, resolve_commit_id
 
 FORMATS = ("text", "json", "markdown", "html")
-MAX_COMMENT_CHARS = 65_536
-"""GitHub's limit for one comment."""
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("base", required=False, metavar="[BASE]")
 @click.argument("head", required=False, metavar="[HEAD]")
-@click.option(
-    "--path",
-    type=click.Path(file_okay=False, path_type=Path),
-    default=".",
-    metavar="PATH",
-    help="Directory in which to look for projects.",
-)
 @click.option(
     "--output-branch",
     metavar="REF",
@@ -45,15 +41,7 @@ MAX_COMMENT_CHARS = 65_536
 )
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
 @click.option("--fail-on", type=click.Choice(["widening"]), help="Exit with 1 if an agent gains access.")
-@click.option(
-    "--max-size",
-    type=click.IntRange(min=2_000),
-    default=MAX_COMMENT_CHARS,
-    show_default=True,
-    metavar="N",
-    help="Maximum length of Markdown output, in characters.",
-)
-@shared_options(FORMATS, takes_path=False, hidden=SOURCE_FLAGS - {"--staged"} | {"--locked", "--frozen"})
+@shared_options(path_option, staged_option, offline_option, formats=FORMATS)
 def command(
     options: CliOptions,
     base: str | None,
@@ -61,7 +49,6 @@ def command(
     output_branch: str | None,
     exit_code: bool,
     fail_on: str | None,
-    max_size: int,
 ) -> None:
     """Show how agents changed between two revisions, and whether they gain access.
 
@@ -69,8 +56,6 @@ def command(
     As in `git diff`, `main...` compares the current commit with its merge base with `main`. If the last
     argument is a directory instead of a revision, it has the same effect as `--path`.
     """
-    if options.revision is not None or options.stdin is not None:
-        raise click.UsageError("`diff` does not accept `--rev` or `-f`; pass revisions as BASE and HEAD")
     last = head or base
     if last and options.path == Path() and _names_directory(last):
         # If CI failed to fetch `main`, a pull request must not pass by adding a directory of that name.
@@ -84,7 +69,7 @@ def command(
     if options.format == "json":
         _print_json(review)
     else:
-        _print_review(review, options, max_size)
+        _print_review(review, options)
     failed = (exit_code and review.differs) or (fail_on == "widening" and review.widens)
     sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
 
@@ -109,7 +94,7 @@ def _print_json(review: Review) -> None:
     click.echo(format_json({**review_to_json(review), "diagnostics": diagnostics}))
 
 
-def _print_review(review: Review, options: CliOptions, max_size: int) -> None:
+def _print_review(review: Review, options: CliOptions) -> None:
     for group in review.errors:
         click.echo(f"in {printable(str(group.side))}:", err=True)
         print_diagnostics(RootReport(group.root, (), group.errors, ()), options)
@@ -117,7 +102,7 @@ def _print_review(review: Review, options: CliOptions, max_size: int) -> None:
         color = use_color(options.color_mode, sys.stdout)
         click.echo("\n".join(format_text(review, Style(color))), color=color)
     elif options.format == "markdown":
-        click.echo(format_markdown(review, max_size), nl=False)
+        click.echo(format_markdown(review, options.max_size), nl=False)
     else:
         from kagent_render.review.page import format_html  # jinja2 is slow to import
 

@@ -10,9 +10,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_render.cli.options import CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    path_argument,
+    shared_options,
+    source_options,
+)
 from kagent_render.cli.report import format_subject_counts, print_diagnostics, print_summary
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import Command, ExitCode
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
@@ -32,8 +37,8 @@ if TYPE_CHECKING:
 FORMATS = ("yaml", "json")
 
 
-@click.command()
-@shared_options(FORMATS, hidden=frozenset(("--locked", "--offline", "--frozen")))
+@click.command(cls=Command)
+@shared_options(path_argument, source_options, formats=FORMATS)
 @click.option("--allow-empty", is_flag=True, help="Succeed even if there are no objects.")
 @click.option("--argocd", is_flag=True, help="Read plugin parameters from ARGOCD_APP_PARAMETERS.")
 @click.option("--discover", is_flag=True, help="List the projects for Argo CD plugin discovery.")
@@ -52,7 +57,7 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
         )
         _write_stdout("".join(f"{line}\n" for line in lines).encode())
         return
-    options = dataclasses.replace(options, locked=True, offline=True, ignore_file_modes=True)
+    options = dataclasses.replace(options, offline=True, ignore_file_modes=True)
     if argocd:
         options, allow_empty = _apply_argocd_parameters(options, allow_empty=allow_empty)
     generated = generate_objects(options)

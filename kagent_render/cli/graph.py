@@ -11,9 +11,15 @@ from typing import Any
 
 import click
 
-from kagent_render.cli.options import CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    offline_option,
+    shared_options,
+    source_options,
+)
 from kagent_render.cli.report import describe_binding, print_diagnostics, print_document
 from kagent_render.cli.selection import Selection, print_projects, select_agents
+from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural, suggest_sorted_name
@@ -38,9 +44,9 @@ FORMATS = ("text", "json", *_WRITERS)
 _KIND_WIDTH = len("RemoteMCPServer")
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(FORMATS, takes_path=False)
+@shared_options(source_options, offline_option, formats=FORMATS)
 @click.option(
     "--impact", "query", metavar="OBJECT", help="List the agents that a change to OBJECT would affect."
 )

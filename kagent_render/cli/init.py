@@ -44,9 +44,15 @@ _ATTRIBUTES = "rendered/.gitattributes"
 @click.option(
     "--target",
     type=click.Choice(list(TARGETS)),
-    help="What runs the agents. Defaults to the kagent version of the Agents in PATH, or else to ateapi/v1.",
+    metavar="TARGET",
+    help=f"What runs the agents: {', '.join(TARGETS)}. Detected from the agents in PATH.",
 )
-@click.option("--namespace", help="The namespace for objects that have none, or for the example agent.")
+@click.option(
+    "-n",
+    "--namespace",
+    metavar="NAME",
+    help="Namespace for objects that have none, or for the example agent.",
+)
 def command(path: Path, target: str | None, namespace: str | None) -> None:
     """Create a `kagent-render.yaml` in PATH. Existing files are never overwritten.
 
@@ -75,8 +81,8 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
         click.echo("if kagent's controller runs your agents, use --target kagent/v1 instead", err=True)
     quoted = shlex.quote(str(path))
     click.echo(f"next: kagent-render render {quoted}", err=True)
-    repo = "" if quoted == "." else f" --repo {quoted}"
-    click.echo(f"to chat with the agent, set OPENAI_API_KEY and run: kagent-apply run{repo}", err=True)
+    option = "" if quoted == "." else f" --path {quoted}"
+    click.echo(f"to chat with the agent, set OPENAI_API_KEY and run: kagent-apply run{option}", err=True)
 
 
 def _adopt(path: Path, survey: Survey, target: str) -> None:

@@ -13,34 +13,44 @@ from kagent_render import __version__
 from kagent_render.common.console import LazyGroup, handle_errors
 
 COMMANDS = {
-    "init": "Configure a repository that has agents, or create an example",
-    "migrate": "Convert kagent 0.x Agents to the 1.0 API",
-    "render": "Compile agents and write their locks and manifests",
-    "check": "Check that the rendered files are up to date",
-    "diff": "Compare two revisions and flag changes that widen access",
-    "show": "Show the prompt, tools, Secrets and hosts of agents",
-    "graph": "Show the dependencies of agents, or the users of an object",
-    "watch": "Render or check again whenever a file changes",
-    "verify": "Download every artifact again and compare it with the locks",
-    "upgrade": "Pin images and skills to their current versions",
-    "vendor": "Copy the referenced artifacts into the repository",
-    "commit": "Render a revision and commit the output to a separate branch",
-    "generate": "Verify and print the rendered manifests, for Argo CD",
-    "schema": "Print or write JSON Schemas for editors",
-    "completion": "Print the tab completion script for a shell",
+    "Review": {
+        "diff": "Compare two revisions and flag changes that widen access",
+        "show": "Show the prompt, tools, Secrets and hosts of agents",
+        "graph": "Show the dependencies of agents, or the users of an object",
+    },
+    "Compile": {
+        "render": "Compile agents and write their locks and manifests",
+        "check": "Check that the rendered files are up to date",
+        "watch": "Render or check again whenever a file changes",
+    },
+    "Manage skills and images": {
+        "upgrade": "Pin images and skills to their current versions",
+        "vendor": "Copy the referenced artifacts into the repository",
+        "verify": "Download every artifact again and compare it with the locks",
+    },
+    "Deploy": {
+        "commit": "Render a revision and commit the output to a separate branch",
+        "generate": "Verify and print the rendered manifests, for Argo CD",
+    },
+    "Set up": {
+        "init": "Configure a repository that has agents, or create an example",
+        "migrate": "Convert kagent 0.x Agents to the 1.0 API",
+        "schema": "Print or write JSON Schemas for editors",
+        "completion": "Print the tab completion script for a shell",
+    },
 }
-"""The commands and their one-line help, in display order."""
+"""The commands and their one-line help, by heading, in display order."""
 
 
 @click.group(
     cls=LazyGroup,
     package="kagent_render.cli",
-    summaries=COMMANDS,
+    sections=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 @click.version_option(__version__, "--version", prog_name="kagent-render", message="%(prog)s %(version)s")
 def program() -> None:
-    """Compile kagent agents and AgentPlugins into lock files and manifests, without a cluster.
+    """Review kagent agents and compile them into locks and manifests, without a cluster.
 
     \b
     Exit codes:

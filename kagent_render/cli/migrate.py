@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from kagent_render.cli.options import CliOptions
+from kagent_render.cli.options import CliOptions, path_argument
 from kagent_render.cli.report import print_diagnostics, print_project_heading
 from kagent_render.common.console import ExitCode, print_error
 from kagent_render.common.diagnostics.model import Severity
@@ -29,9 +29,7 @@ from kagent_render.sources.git.repository import find_work_tree_root
 
 
 @click.command()
-@click.argument(
-    "path", default=".", type=click.Path(exists=True, file_okay=False, path_type=Path), metavar="[PATH]"
-)
+@path_argument
 @click.option("--dry-run", is_flag=True, help="Print the changes as a diff instead of writing them.")
 @click.option("--allow-shell", is_flag=True, help="Accept only the shell that kagent 1.0 gives every agent.")
 @click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")

@@ -16,8 +16,10 @@ from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
     CliOptions,
-    max_size_option,
+    lock_options,
+    path_argument,
     shared_options,
+    source_options,
     update_images_option,
 )
 from kagent_render.cli.progress import show_progress
@@ -27,7 +29,7 @@ from kagent_render.cli.report import (
     print_removals,
     print_reports,
 )
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import Command, ExitCode
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.pipeline.results import exit_code_for
@@ -45,10 +47,10 @@ _PARTIAL_INDEX_PREFIX: Final = "next-index-"
 """The file name prefix of the temporary index that `git commit PATH` uses."""
 
 
-@click.command()
-@shared_options((*FORMATS, *CI_FORMATS))
-@max_size_option
-@update_images_option
+@click.command(cls=Command)
+@shared_options(
+    path_argument, source_options, lock_options, update_images_option, formats=(*FORMATS, *CI_FORMATS)
+)
 @click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if files changed or need to be staged.")
 @click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")

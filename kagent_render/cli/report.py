@@ -99,7 +99,7 @@ def _print_findings(
     format_summary: Callable[[RootReport], str],
     fails: Callable[[RootReport], bool],
 ) -> None:
-    from kagent_render.common.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
+    from kagent_render.common.diagnostics.markdown import format_markdown_report
 
     findings = [finding for report in reports for finding in _collect_findings(report, options)]
     if options.format == "markdown":
@@ -110,7 +110,7 @@ def _print_findings(
             )
             for report in reports
         ]
-        text = format_markdown_report(findings, lines, options.max_size or MAX_COMMENT_BYTES)
+        text = format_markdown_report(findings, lines, options.max_size)
     else:
         text = _format_findings(findings, options.format)
     click.echo(text, nl=False)

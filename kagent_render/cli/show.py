@@ -10,9 +10,15 @@ from typing import Any, Final
 
 import click
 
-from kagent_render.cli.options import CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    offline_option,
+    shared_options,
+    source_options,
+)
 from kagent_render.cli.report import print_diagnostics, print_document
 from kagent_render.cli.selection import Selection, print_projects, select_agents
+from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
@@ -40,9 +46,9 @@ _Json = dict[str, Any]
 _Row = tuple[str, Iterable[str]]
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(takes_path=False)
+@shared_options(source_options, offline_option)
 def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     """Show the prompt, model, tools, skills, Secrets, hosts and sub-agents of agents.
 

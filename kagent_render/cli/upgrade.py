@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import os
 import sys
-from pathlib import Path
 from typing import Any
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    shared_options,
+)
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
-from kagent_render.common.console import use_color
+from kagent_render.common.console import Command, path_option, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.manifests.source_identity import abbreviate_hashes, format_origin
@@ -24,17 +26,10 @@ from kagent_render.sources.git.repository import head_commit
 from kagent_render.upgrade.run import Update, UpgradeResult, upgrade_projects
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("names", nargs=-1, metavar="[NAME]...")
-@click.option(
-    "--path",
-    type=click.Path(exists=True, file_okay=False, path_type=Path),
-    default=".",
-    metavar="PATH",
-    help="Directory in which to look for projects.",
-)
 @click.option("--dry-run", is_flag=True, help="List the outdated pins without changing any file.")
-@shared_options(takes_path=False, hidden=SOURCE_FLAGS | {"--locked", "--offline", "--frozen"})
+@shared_options(path_option)
 def command(options: CliOptions, names: tuple[str, ...], dry_run: bool) -> None:
     """Pin images and skills to their current versions, then render and review the result.
 
@@ -44,13 +39,9 @@ def command(options: CliOptions, names: tuple[str, ...], dry_run: bool) -> None:
 
     NAME limits the upgrade to a skill, an image, or the pins in one object, such as a Harness.
     """
-    if options.offline or options.staged or options.revision is not None or options.stdin is not None:
-        raise click.UsageError(
-            "`upgrade` does not accept `--offline`, `--frozen`, `--staged`, `--rev` or `-f`"
-        )
     review = None
     with show_progress(options) as progress:
-        result = upgrade_projects(options, names, progress, dry_run=dry_run or options.locked)
+        result = upgrade_projects(options, names, progress, dry_run=dry_run)
     if options.format == "text":
         _print_result(result, options)
     repository = result.reports[0].root.repository

@@ -11,9 +11,16 @@ from typing import Any
 import click
 
 from kagent_render.artifacts.store import STORE_DIRECTORY, content_directory
-from kagent_render.cli.options import CliOptions, shared_options
+from kagent_render.cli.options import (
+    CliOptions,
+    lock_options,
+    path_argument,
+    shared_options,
+    source_options,
+)
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
+from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import format_size, plural
 from kagent_render.manifests.source_identity import abbreviate_hashes, format_source, source_identity
@@ -38,8 +45,8 @@ _WRITTEN_STATES = {
 }
 
 
-@click.command()
-@shared_options()
+@click.command(cls=Command)
+@shared_options(path_argument, source_options, lock_options)
 @click.option("--check", is_flag=True, help="Do not write; exit with 1 if the vendored files are outdated.")
 @click.option("--repair", is_flag=True, help="Fetch damaged artifacts again and verify their digests.")
 def command(options: CliOptions, check: bool, repair: bool) -> None:

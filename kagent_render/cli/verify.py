@@ -8,12 +8,20 @@ import sys
 import click
 
 from kagent_render.cli.check import run_check
-from kagent_render.cli.options import CI_FORMATS, FORMATS, CliOptions, max_size_option, shared_options
+from kagent_render.cli.options import (
+    CI_FORMATS,
+    FORMATS,
+    CliOptions,
+    offline_option,
+    path_argument,
+    shared_options,
+    source_options,
+)
+from kagent_render.common.console import Command
 
 
-@click.command()
-@shared_options((*FORMATS, *CI_FORMATS))
-@max_size_option
+@click.command(cls=Command)
+@shared_options(path_argument, source_options, offline_option, formats=(*FORMATS, *CI_FORMATS))
 def command(options: CliOptions) -> None:
     """Check that the committed output can be reproduced from its sources.
 

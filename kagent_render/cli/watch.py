@@ -16,10 +16,16 @@ import click
 import watchfiles
 
 from kagent_render.cli.check import check_roots, format_check_summary
-from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
+from kagent_render.cli.options import (
+    CliOptions,
+    offline_option,
+    path_argument,
+    shared_options,
+    update_images_option,
+)
 from kagent_render.cli.render import format_render_summary, render_roots
 from kagent_render.cli.report import print_diagnostics, print_removals
-from kagent_render.common.console import report_error
+from kagent_render.common.console import Command, report_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import Style, format_counts, printable
 from kagent_render.common.errors import RenderError
@@ -27,31 +33,26 @@ from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.pipeline.results import RootReport
 
-_CLEAR_SCREEN = "\033[2J\033[H"
 _QUIET_MS = 150
 """How long the files must stay unchanged before a run starts."""
 
 _NOT_TEMPORARY = watchfiles.DefaultFilter()
 
 
-@click.command()
-@shared_options(("text",), hidden=SOURCE_FLAGS | {"--output"})
-@update_images_option
-@click.option("--check", "check_only", is_flag=True, help="Check instead of rendering.")
+@click.command(cls=Command)
+@shared_options(path_argument, offline_option, update_images_option, formats=("text",))
+@click.option("--check", "locked", is_flag=True, help="Check instead of rendering.")
 @click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
-@click.option("--clear", is_flag=True, help="Clear the screen before each run.")
-def command(options: CliOptions, check_only: bool, keep_going: bool, clear: bool) -> None:
+def command(options: CliOptions, keep_going: bool) -> None:
     """Render PATH, then render it again whenever an input file changes.
 
     If an edit is invalid, the error is printed and the output is left unchanged. Press Ctrl-C to stop.
     """
-    if options.staged or options.revision is not None or options.stdin is not None:
-        raise click.UsageError("`watch` cannot be used with `--staged`, `--rev` or `-f`")
-    options = dataclasses.replace(options, path=options.path.resolve(), locked=options.locked or check_only)
+    options = dataclasses.replace(options, path=options.path.resolve())
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with suppress(KeyboardInterrupt):
-            _watch_forever(_WatchSession(options, keep_going=keep_going, clear=clear))
+            _watch_forever(_WatchSession(options, keep_going=keep_going))
     finally:
         signal.signal(signal.SIGTERM, previous)
 
@@ -100,10 +101,9 @@ def _watch(
 class _WatchSession:
     """The state that `watch` keeps from one render or check to the next."""
 
-    def __init__(self, options: CliOptions, *, keep_going: bool, clear: bool) -> None:
+    def __init__(self, options: CliOptions, *, keep_going: bool) -> None:
         self._options = options
         self._keep_going = keep_going
-        self._clear = clear
         self._cwd = Path.cwd()
         self._roots: tuple[Path, ...] = ()
         self._outputs: list[Path] = []
@@ -135,8 +135,6 @@ class _WatchSession:
 
     def run(self, changed: frozenset[str]) -> None:
         """Render or check once, then print the diagnostics and a status line."""
-        if self._clear and sys.stderr.isatty():
-            click.echo(_CLEAR_SCREEN, err=True, nl=False)
         if (missing := self._find_missing_path()) is not None:
             self._print_status(
                 f"waiting for `{self._display_path(missing)}` to reappear", frozenset(), failed=True

@@ -1,14 +1,16 @@
-"""Command line support shared by both programs: error handling, lazy commands, color and completion."""
+"""Command line support shared by both programs: errors, lazy commands, help, color and completion."""
 
 from __future__ import annotations
 
 import os
 import sys
 import traceback
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from enum import IntEnum
+from functools import partial
 from importlib import import_module
+from pathlib import Path
 from typing import Any, TextIO
 
 import click
@@ -97,6 +99,80 @@ def _report_bug(program: str, error: Exception) -> ExitCode:
     return ExitCode.BUG
 
 
+Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
+
+
+class Option(click.Option):
+    """An option that a `Command` lists under the heading `section` in its help."""
+
+    def __init__(self, names: Sequence[str], *, section: str, **settings: Any) -> None:
+        super().__init__(names, **settings)
+        self.section = section
+
+    def get_help_extra(self, ctx: click.Context) -> Any:  # noqa: ARG002
+        """Omit click's notation for ranges, such as `[1<=x<=64]`."""
+        return {}
+
+
+class Command(click.Command):
+    """A command whose help groups its options by section."""
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the options without a section first, then each section in the order of its first option."""
+        sections: dict[str, list[tuple[str, str]]] = {}
+        for option in sorted(self.get_params(ctx), key=lambda it: isinstance(it, Option)):
+            if isinstance(option, click.Option) and (record := option.get_help_record(ctx)):
+                sections.setdefault(getattr(option, "section", "Options"), []).append(record)
+        for title, records in sections.items():
+            with formatter.section(title):
+                formatter.write_dl(records, col_max=26)
+
+
+def option_section(title: str) -> Callable[..., Decorator]:
+    """Return a variant of `click.option` whose options are listed under `title`."""
+    return partial(click.option, cls=Option, section=title)
+
+
+def add_options(*decorators: Decorator) -> Decorator:
+    """Combine several of click's parameter decorators into one, in display order."""
+
+    def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
+        for decorator in reversed(decorators):
+            function = decorator(function)
+        return function
+
+    return decorate
+
+
+output_section = option_section("Output")
+color_option = output_section(
+    "--color",
+    type=click.Choice(["auto", "always", "never"]),
+    default="auto",
+    metavar="WHEN",
+    help="Use color: auto, always or never.",
+)
+path_option = click.option(
+    "--path",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=".",
+    metavar="PATH",
+    help="Project directory. Defaults to the current one.",
+)
+
+
+def output_option(formats: Sequence[str]) -> Decorator:
+    """Return the `--output` option for the given formats. The first is the default."""
+    return output_section(
+        "-o",
+        "--output",
+        type=click.Choice(formats),
+        default=formats[0],
+        metavar="FORMAT",
+        help=f"{formats[0]} (default), {', '.join(formats[1:])}.",
+    )
+
+
 _SYNONYMS = {
     "apply": ("render", "serve"),
     "build": ("render",),
@@ -112,7 +188,7 @@ class LazyGroup(click.Group):
 
     Args:
         package: The package with one module per command. Each module defines `command`.
-        summaries: The one-line help of each command, in display order.
+        sections: The one-line help of each command, by heading and name, in display order.
         locations: The `module:attribute` of each command that does not follow that convention.
     """
 
@@ -120,34 +196,35 @@ class LazyGroup(click.Group):
         self,
         *,
         package: str,
-        summaries: Mapping[str, str],
+        sections: Mapping[str, Mapping[str, str]],
         locations: Mapping[str, str] | None = None,
         **options: Any,
     ) -> None:
         super().__init__(**options)
         self._package = package
-        self._summaries = summaries
+        self._sections = sections
+        self._names = [name for section in sections.values() for name in section]
         self._locations = locations or {}
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         """Return the command names in display order."""
-        return list(self._summaries)
+        return self._names
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
         """Import and return a command, or return None if the name is unknown."""
-        if cmd_name not in self._summaries:
+        if cmd_name not in self._names:
             return None
-        module, attribute = self._locations.get(cmd_name, f"{cmd_name.replace('-', '_')}:command").split(":")
+        module, attribute = self._locations.get(cmd_name, f"{cmd_name}:command").split(":")
         command: click.Command = getattr(import_module(f"{self._package}.{module}"), attribute)
         return command
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         """Find the command for the arguments, and suggest one if its name is unknown."""
-        if args[0] not in self._summaries and not ctx.resilient_parsing and not args[0].startswith("-"):
+        if args[0] not in self._names and not ctx.resilient_parsing and not args[0].startswith("-"):
             from difflib import get_close_matches
 
-            known = [it for it in _SYNONYMS.get(args[0], ()) if it in self._summaries]
-            for name in (*known, *get_close_matches(args[0], self._summaries, 1)):
+            known = [it for it in _SYNONYMS.get(args[0], ()) if it in self._names]
+            for name in (*known, *get_close_matches(args[0], self._names, 1)):
                 ctx.fail(f"No such command {args[0]!r}. Did you mean {name!r}?")
         return super().resolve_command(ctx, args)
 
@@ -167,8 +244,9 @@ class LazyGroup(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
         """List the commands in the help text without importing them."""
-        with formatter.section("Commands"):
-            formatter.write_dl(list(self._summaries.items()))
+        for title, summaries in self._sections.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(11), text) for name, text in summaries.items()])
 
 
 def use_color(choice: str, stream: TextIO) -> bool:

@@ -292,7 +292,7 @@ def test_unsuitable_branch_is_rejected(bad_branches: Path, branch: str, snapshot
 
 @pytest.mark.parametrize(
     "arguments",
-    [["--staged"], ["-f", "-"], ["--offline", "--push"], ["--message", "a\0b"], ["--rev", "unknown"]],
+    [["--offline", "--push"], ["--rev", "unknown"]],
 )
 def test_invalid_arguments(repository: Path, arguments: list[str], snapshot: SnapshotAssertion) -> None:
     result = run("commit", "--branch", BRANCH, *arguments, cwd=repository, stdin=b"")

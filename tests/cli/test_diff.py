@@ -442,9 +442,7 @@ def test_renderer_upgrade_is_neutral(repository: Path, monkeypatch: pytest.Monke
     assert (result.status, {pair["effect"] for pair in changed.values()}) == (0, {"neutral"})
 
 
-@pytest.mark.parametrize(
-    "args", [("--rev", "HEAD"), ("HEAD", "HEAD", "--staged"), ("a..b", "c"), ("unknown",), ("a\x1bb",)]
-)
+@pytest.mark.parametrize("args", [("HEAD", "HEAD", "--staged"), ("a..b", "c"), ("unknown",), ("a\x1bb",)])
 def test_invalid_arguments(base: Path, args: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
     result = diff(base, *args)
     assert (result.status, result.out) == (2, "")

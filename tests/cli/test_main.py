@@ -200,10 +200,10 @@ def test_error_subclass_is_printed_only_if_it_sets_exit_code(capsys: pytest.Capt
 
 def test_help_lists_commands_and_exit_codes(tmp_path: Path) -> None:
     text = run("--help", cwd=tmp_path).out
-    assert all(name in text and line in text for name, line in COMMANDS.items())
+    assert all(name in text and line in text for it in COMMANDS.values() for name, line in it.items())
     assert "Exit codes:" in text
 
 
 def test_every_command_has_help(tmp_path: Path) -> None:
-    texts = {name: run(name, "-h", cwd=tmp_path) for name in COMMANDS}
+    texts = {name: run(name, "-h", cwd=tmp_path) for section in COMMANDS.values() for name in section}
     assert all(result.status == 0 and f"kagent-render {name}" in result.out for name, result in texts.items())

@@ -136,9 +136,9 @@ def test_cached_check_matches_uncached_after_random_edits(data: st.DataObject) -
 
 
 def test_cached_render_matches_uncached(team: Path, cache: Path) -> None:
-    for number, flags in enumerate(["--no-cache", "--cache", "--cache"]):
+    for number, flags in enumerate([["--no-cache"], [], []]):
         shutil.rmtree(team / "rendered")
-        assert run("render", "--offline", flags, cwd=team).status == 0
+        assert run("render", "--offline", *flags, cwd=team).status == 0
         if number == 0:
             assert not cache.exists()
             first = tree(team / "rendered")

@@ -14,18 +14,23 @@ import click
 import yaml
 from rich.console import Console
 
-from kagent_apply.cli.options import color_option, detect_screen, output_option
+from kagent_apply.cli.options import FILE, FORMATS, detect_screen
 from kagent_apply.cli.output import Cell, Screen, format_table
 from kagent_apply.errors import ConfigError, describe_os_error
-from kagent_render.common.console import ExitCode, handle_errors, print_error
+from kagent_render.common.console import (
+    Command,
+    ExitCode,
+    color_option,
+    handle_errors,
+    output_option,
+    print_error,
+)
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.compiler.capabilities import Capability, format_capability
 from kagent_runtime import ENGINES, missing_extra
 
 if TYPE_CHECKING:
     from kagent_apply.cli.conformance.records import Comparison
-
-_FILE = click.Path(path_type=Path, dir_okay=False)
 
 
 def _split_command(_context: click.Context, _parameter: click.Parameter, value: str | None) -> list[str]:
@@ -45,12 +50,13 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
     return digests
 
 
-@click.command()
+@click.command(cls=Command)
 @click.option(
     "--adapter",
     required=True,
     type=click.Choice(list(ENGINES)),
-    help="The Harness variant whose configuration the runtime reads.",
+    metavar="NAME",
+    help=f"The kind of Harness that the runtime serves: {', '.join(ENGINES)}.",
 )
 @click.option(
     "--runtime",
@@ -58,8 +64,8 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
     callback=_split_command,
     help="The command that starts the runtime. Defaults to kagent-runtime.",
 )
-@click.option("--record", type=_FILE, help="Compare with this capability record instead of the built-in one.")
-@click.option("--write", type=_FILE, help="Write the observed capabilities to this file as a record.")
+@click.option("--record", type=FILE, help="Compare with this capability record instead of the built-in one.")
+@click.option("--write", type=FILE, help="Write the observed capabilities to this file as a record.")
 @click.option(
     "--image",
     "images",
@@ -77,7 +83,7 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
     metavar="SECONDS",
     help="Time limit for each check.",
 )
-@output_option
+@output_option(FORMATS)
 @color_option
 def command(
     adapter: str,
@@ -98,7 +104,7 @@ def command(
     \b
     Examples:
       kagent-apply conformance --adapter python
-      kagent-apply conformance --adapter python --runtime ./my-runtime --write record.yaml
+      kagent-apply conformance --adapter python --runtime ./my-runtime
     """  # noqa: D301
     # Imported here so that --help works without the optional dependencies.
     from kagent_apply.backends.local.commands import runtime_command
@@ -135,7 +141,7 @@ def command(
             lambda check: status.update(f"Checking {check.capability}"),
         )
     comparisons = records.compare(declared, results)
-    if output == "table":
+    if output == "text":
         _print_table(comparisons, detect_screen(color))
     else:
         report = records.format_report(comparisons)

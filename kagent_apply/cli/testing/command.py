@@ -14,11 +14,10 @@ from xml.etree import ElementTree
 import click
 
 from kagent_apply.cli.names import choose_agent
-from kagent_apply.cli.options import color_option
 from kagent_apply.cli.preview.workspace import Workspace
-from kagent_apply.cli.run import model_options, open_project, repo_option, secrets_option
+from kagent_apply.cli.run import model_options, open_project, secrets_option
 from kagent_apply.errors import ApplyError, ConfigError, describe_os_error
-from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -31,9 +30,9 @@ _MAX_ERRORS_IN_A_ROW: Final = 3
 """After this many cases without a verdict, the provider is taken to be down for the agent's other cases."""
 
 
-@click.command()
+@click.command(cls=Command)
 @click.argument("agents", nargs=-1, metavar="[AGENT]...")
-@repo_option
+@path_option
 @click.option("--all", "run_all", is_flag=True, help="Also run the cases that are current and have passed.")
 @click.option(
     "--repeat",
@@ -49,7 +48,7 @@ _MAX_ERRORS_IN_A_ROW: Final = 3
 @color_option
 def command(
     agents: tuple[str, ...],
-    repo: str,
+    path: Path,
     run_all: bool,
     repeat: int,
     junit: Path | None,
@@ -71,7 +70,7 @@ def command(
     if schema:
         click.echo(json.dumps(editor_schema(), indent=2))
         return
-    project = open_project(repo)
+    project = open_project(path)
     checked = project.check()
     tests, workspace = checked.tests, Workspace(project.path, color=color, pinned=True)
     _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
@@ -96,9 +95,9 @@ def command(
         click.echo(
             "note: transcripts that `--model` makes with another model do not count as current", err=True
         )
-    for path in () if agents else tests.orphans:
-        tests.write(path, None)
-        click.echo(printable(f"deleted {path}, which belongs to no test"), err=True)
+    for file in () if agents else tests.orphans:
+        tests.write(file, None)
+        click.echo(printable(f"deleted {file}, which belongs to no test"), err=True)
 
     if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # Unwind the stack, so that the state is deleted.
         signal.signal(signal.SIGTERM, lambda received, _frame: sys.exit(128 + received))

@@ -26,7 +26,7 @@ V1_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
 V1ALPHA1_EXAMPLE = REPOSITORY / "examples" / "incident"
 
 DEFAULT_FLAGS = ("--listen", "127.0.0.1:0", "--log-format", "json")
-AGENT = ("-n", "agent-team", "--harness", "python-runtime", "--template", "incident-coordinator")
+AGENT = ("-n", "agent-team", "agent-team/python-runtime/incident-coordinator")
 TIMEOUT = 90.0
 """A timeout in seconds that is generous enough for a busy machine."""
 

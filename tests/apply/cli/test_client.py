@@ -23,7 +23,7 @@ from tests.apply.cli.calling import call
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
 
 IN = ("-n", "payments")
-CREATE = ("create", *IN, "--harness", "python-runtime", "--template", "triage")
+CREATE = ("create", *IN, "payments/python-runtime/triage")
 AGE = timedelta(hours=3, minutes=20)
 
 

@@ -15,7 +15,7 @@ import trustme
 from tests.apply.cli.calling import call
 
 IN = ("-n", "payments", "--server")
-CREATE = ("create", "-n", "payments", "--harness", "h", "--template", "t", "--request-id", "once")
+CREATE = ("create", "payments/h/t", "--request-id", "once")
 
 
 @pytest.mark.parametrize(

@@ -51,21 +51,22 @@ sys.meta_path.insert(0, Absent)
 from kagent_apply.cli.main import main
 main()
 """
-_CREATE = ("create", "-n", "a", "--harness", "b", "--template", "c")
+_CREATE = ("create", "a/b/c")
+_NAMES = [name for section in COMMANDS.values() for name in section]
 
 
-@pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.parametrize("name", _NAMES)
 def test_every_command_has_help(name: str) -> None:
     done = call(name, "--help")
     assert done.status == 0
     assert done.out.startswith(f"Usage: kagent-apply {name} ")
+    assert max(map(len, done.out.splitlines())) <= 80
 
 
-def test_help_lists_commands_in_order() -> None:
-    listed = call("--help").out.partition("Commands:\n")[2]
-    assert [
-        line.split()[0] for line in listed.splitlines() if line.startswith("  ") and line[2] != " "
-    ] == list(COMMANDS)
+def test_help_groups_commands_and_options() -> None:
+    assert "\n\nRun a server:\n  serve " in call("--help").out
+    sections = call("serve", "--help").out.partition("Options:\n")[2].split("\n\n")
+    assert max(section.count("\n  --") for section in sections) <= 10
 
 
 def test_serve_has_a_flag_for_every_setting() -> None:
@@ -97,7 +98,7 @@ def _loaded(run: str, *arguments: str) -> set[str]:
     [
         (["--version"], {"click"}),
         (["list", *_NOWHERE], _CLIENT_LIBRARIES),
-        (["create", *_NOWHERE, "--harness", "h", "--template", "t"], _CLIENT_LIBRARIES),
+        (["create", *_NOWHERE, "team/h/t"], _CLIENT_LIBRARIES),
         (["serve", "--help"], {"click", "pydantic", "yaml"}),
     ],
     ids=["version", "list", "create", "help"],
@@ -120,7 +121,7 @@ def test_local_server_skips_optional_libraries(tmp_path: Path) -> None:
     [
         ("grpc", ("revisions",)),
         ("grpc", _CREATE),
-        ("a2a", ("run", "--repo", "examples/incident")),
+        ("a2a", ("run", "--path", "examples/incident")),
         ("grpc", ("serve", "--echo")),
         ("sqlalchemy", ("serve", "--echo")),
     ],

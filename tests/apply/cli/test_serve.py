@@ -31,17 +31,7 @@ from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY, skip_or_fail
 
-CREATE = (
-    "create",
-    "-n",
-    "payments",
-    "--harness",
-    "python-runtime",
-    "--template",
-    "triage",
-    "--request-id",
-    "x",
-)
+CREATE = ("create", "payments/python-runtime/triage", "--request-id", "x")
 SUSPEND = ("suspend", "-n", "payments", "00000000-0000-4000-8000-000000000001")
 TIMEOUT = 60
 

@@ -136,7 +136,7 @@ def _cluster(hole: BlackHole, directory: Path) -> tuple[str, ...]:
 
 
 def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
-    return ("--substrate", f"dns:///{hole.address}", "--substrate-plaintext", "--no-echo")
+    return ("--substrate", f"dns:///{hole.address}", "--substrate-plaintext")
 
 
 @pytest.mark.parametrize("silent", [_git, _cluster, _substrate])
@@ -144,7 +144,8 @@ def test_hanging_dependency_does_not_prevent_shutdown(
     tmp_path: Path, repository: Path, silent: Callable[[BlackHole, Path], tuple[str, ...]]
 ) -> None:
     with black_hole() as hole:
-        args = ("--repo", str(repository), "--echo", *silent(hole, tmp_path))
+        echo = () if silent is _substrate else ("--echo",)
+        args = ("--repo", str(repository), *echo, *silent(hole, tmp_path))
         with running(tmp_path / "run", *args) as server:
             assert server.address
             hole.wait_for_request()

@@ -96,7 +96,6 @@ INVALID: dict[str, dict[str, Any]] = {
     "only-cert": {"flags": {"tls_cert": "k"}},
     "only-identity": {"flags": {"client_cert_identity": "uri"}},
     "only-kubeconfig": {"flags": {"kubeconfig": "f"}},
-    "only-context": {"flags": {"kube_context": "c"}},
     "only-exclusive": {"flags": {"exclusive_namespaces": "team"}},
     "only-namespaces": {"env": {"KAGENT_APPLY_NAMESPACES": "team"}},
     "namespace-name": {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
@@ -115,11 +114,7 @@ def test_invalid_setting(case: str, snapshot: SnapshotAssertion) -> None:
 
 def test_reports_all_errors_at_once() -> None:
     assert (
-        len(
-            load_errors(
-                {"listen": "x", "poll": "0"}, {"KAGENT_APPLY_MAX_CONCURRENT_RPCS": "none"}, "nothing: 1"
-            )
-        )
+        len(load_errors({"listen": "x", "poll": "0"}, {"KAGENT_APPLY_MAX_STREAMS": "none"}, "nothing: 1"))
         == 4
     )
 
