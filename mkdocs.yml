@@ -19,7 +19,6 @@ validation:
   absolute_links: warn
   anchors: warn
   unrecognized_links: warn
-not_in_nav: design/decisions/
 nav:
 - Home: index.md
 - concepts.md
@@ -70,7 +69,7 @@ nav:
   - design/checkpoints.md
   - design/architecture.md
   - design/controller.md
-  - design/dedicated-tools.md
+  - design/decisions.md
   - design/dependencies.md
   - design/instance-lifecycle.md
   - design/performance.md

@@ -162,7 +162,7 @@ class GarbageCollector:
 def find_owner(value: Object) -> AgentName | None:
     """Return the agent that kagent-render generated an ActorTemplate object for, and protected from pruning.
 
-    Return None for any other object. See docs/design/decisions/verify-ownership-before-deleting.md.
+    Return None for any other object. See docs/design/decisions.md.
     """
     namespace, name = object_key(value)
     labels, annotations = (value["metadata"].get(block, {}) for block in ("labels", "annotations"))

@@ -1,7 +1,7 @@
 """Serve each Dedicated binding to its parent agent as an MCP server with one tool, `invoke(task)`.
 
 The URL is `/mcp/<binding path>`, and the bearer token is the member token of the caller's open task. Requests
-are stateless, so any replica can serve one. See docs/design/dedicated-tools.md.
+are stateless, so any replica can serve one. See docs/design/conversations.md.
 """
 
 from __future__ import annotations

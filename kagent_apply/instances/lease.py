@@ -1,6 +1,6 @@
 """Operation leases, and the timeouts and clock they depend on.
 
-See docs/design/decisions/rpc-timeouts-within-leases.md.
+See docs/design/decisions.md.
 """
 
 from __future__ import annotations

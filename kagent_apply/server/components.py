@@ -384,7 +384,7 @@ def readiness_checks(
     operations: Operations,
     *extra: ReadinessCheck,
 ) -> ReadinessChecker:
-    """Build the checks for `/readyz`. See docs/design/decisions/readiness-ignores-shared-outages.md."""
+    """Build the checks for `/readyz`. See docs/design/decisions.md."""
     checks = [
         ReadinessCheck("server", lambda: "shutting down" if operations.draining else ""),
         ReadinessCheck("store", partial(_check_store, store)),

@@ -51,7 +51,7 @@ class GroupCommit:
     """Combines concurrent writes into one transaction on the write connection.
 
     If a write raises, the batch is rolled back and each write is repeated separately. Transactions are
-    controlled through sqlite3, bypassing SQLAlchemy. See docs/design/decisions/sqlite-group-commit.md.
+    controlled through sqlite3, bypassing SQLAlchemy. See docs/design/decisions.md.
     """
 
     def __init__(self, connection: Connection) -> None:

@@ -2,7 +2,7 @@
 
 The container receives placeholders instead of Secret values. The egress gateway chooses the real value by
 header name and host alone, so a boundary cannot send two different values in the same header to one host. See
-`docs/design/decisions/one-credential-per-host-and-header.md`.
+`docs/design/decisions.md`.
 """
 
 from __future__ import annotations

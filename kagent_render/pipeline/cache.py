@@ -2,7 +2,7 @@
 
 The render cache is one SQLite file in the user's cache directory, shared by all roots and processes. Each key
 covers every input of its entry, including the program itself, so entries never need to be invalidated. See
-`docs/design/decisions/render-cache.md`.
+`docs/design/decisions.md`.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # The CRDs in ../crds, serving Harness and AgentTemplate in v1alpha2 instead of v1alpha3.
-# Choose one version per cluster; see docs/design/decisions/crds-serve-one-version.md.
+# Choose one version per cluster; see docs/design/decisions.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,7 +1,7 @@
 """Call Substrate within a deadline, classify its errors and sanitize their text.
 
 Failed reads are simply retried. A failed write may still have taken effect, so the caller must read the
-resource before repeating the write. See docs/design/decisions/read-back-before-retry.md.
+resource before repeating the write. See docs/design/decisions.md.
 """
 
 from __future__ import annotations

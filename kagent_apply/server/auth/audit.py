@@ -1,6 +1,6 @@
 """The audit log, which has one JSON line per request.
 
-Write failures do not fail requests; see docs/design/decisions/audit-log-fails-open.md.
+Write failures do not fail requests; see docs/design/decisions.md.
 """
 
 from __future__ import annotations

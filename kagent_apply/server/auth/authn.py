@@ -150,7 +150,7 @@ class AuthenticatorChain:
     """Tries authentication methods in order until one recognizes the credentials.
 
     An invalid bearer token never falls back to a certificate or a loopback address; see
-    docs/design/decisions/no-fallback-after-invalid-token.md.
+    docs/design/decisions.md.
     """
 
     methods: tuple[AuthMethod, ...]
