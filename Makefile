@@ -65,7 +65,6 @@ generate: .venv/.ready ## Regenerate the CLI reference and the README's screensh
 
 golden: .venv/.ready ## Record the expected output of the golden repositories
 	$(BIN)/pytest tests/golden --snapshot-update
-	$(BIN)/python -m tests.docs.target_table
 	$(BIN)/python -m tests.docs.capability_tables
 
 bench: .venv/.ready ## Measure speed and memory against the budgets

@@ -5,19 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kagent_render.compiler.adapters import claude, codex
-from kagent_render.compiler.capabilities import (
-    CAPABILITY_TYPES,
-    COUNT,
-    FLAG,
-    MEMBERS,
-    format_capability,
-)
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES, format_capability
+
 from kagent_render.compiler.capabilities.loader import load_catalog
-from tests.docs.target_table import fill_page, format_table
+from tests.docs.markdown import fill_page, format_table
 from tests.support import REPOSITORY
 
 PAGE = "docs/reference/runtimes.md"
-_TYPE_NAMES = {FLAG: "boolean", COUNT: "number", MEMBERS: "list"}
+_ENGINES = {"python": "kagent-runtime", "claude": "kagent-runtime-claude", "codex": "kagent-runtime-codex"}
+
 
 _DESCRIPTIONS: Mapping[str, str] = {
     "nativeAgentTools": "Shared agents run in their parent's sandbox",
@@ -32,7 +28,7 @@ _DESCRIPTIONS: Mapping[str, str] = {
     "outputModalities": "supported output types",
     "resume": "a conversation continues after the runtime is suspended and resumed",
     "checkpoint": "a checkpoint captures the full conversation state",
-    "skills": "the root agent can use skills",
+    "skills": "the top agent can use skills",
     "childSkills": "Shared agents can use skills",
     "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
     " (`fewer`)",
@@ -41,7 +37,6 @@ _DESCRIPTIONS: Mapping[str, str] = {
     "mcpTransports": "supported MCP transports",
     "mcpCredentials": "MCP server headers can come from Secrets",
     "modelProviders": "supported model providers",
-    "modelOptions": "supported ModelConfig options",
     "outputSchema": "the final answer is JSON that matches a schema",
     "memory": "agents remember facts across conversations",
     "compaction": "long conversations are summarized",
@@ -52,22 +47,18 @@ _DESCRIPTIONS: Mapping[str, str] = {
 
 
 def generate_page() -> str:
-    return fill_page(PAGE, capabilities=_capabilities(), records=_records(), reserved=_reserved_variables())
-
-
-def _capabilities() -> str:
-    rows = ((f"`{name}`", _TYPE_NAMES[kind], _DESCRIPTIONS[name]) for name, kind in CAPABILITY_TYPES.items())
-    return format_table(("Capability", "Type", "Meaning"), rows)
+    return fill_page(PAGE,  records=_records(), reserved=_reserved_variables())
 
 
 def _records() -> str:
-    records = load_catalog()
-    names = [f"`{record.name}`" + (" (default)" if record.default else "") for record in records]
+    catalog = {record.name: record for record in load_catalog()}
+    records = [catalog[name] for name in _ENGINES.values()]
     rows = (
-        (f"`{name}`", *(format_capability(record.capability(name)) for record in records))
+        (f"`{name}`", _DESCRIPTIONS[name], *(format_capability(it.capability(name)) for it in records))
         for name in CAPABILITY_TYPES
+        if name != "modelOptions"  # too long for a cell; the page describes it
     )
-    return format_table(("Capability", *names), rows)
+    return format_table(("Capability", "Meaning", *(f"`{engine}`" for engine in _ENGINES)), rows)
 
 
 def _reserved_variables() -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from tests.support import REPOSITORY
@@ -44,3 +45,18 @@ def sections(text: str, level: int) -> dict[str, str]:
         elif title is not None:
             found[title] = found.get(title, "") + line
     return found
+
+
+def fill_page(page: str, **tables: str) -> str:
+    """Return a page's text with each table inserted between `<!-- name -->` and `<!-- /name -->`."""
+    text = read_page(page)
+    for name, table in tables.items():
+        start, end = text.index(f"<!-- {name} -->"), text.index(f"<!-- /{name} -->")
+        text = f"{text[:start]}<!-- {name} -->\n\n{table}\n{text[end:]}"
+    return text
+
+
+def format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Format a Markdown table."""
+    head, *body = (f"| {' | '.join(row)} |\n" for row in (header, *rows))
+    return "".join([head, "|---" * len(header), "|\n", *body])

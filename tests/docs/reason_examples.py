@@ -312,7 +312,7 @@ def run_example(reason: Reason, root: Path) -> str:
     if reason in _DIRECT_ERRORS:
         failure = _DIRECT_ERRORS[reason]()
         item = {"severity": "error", "reason": failure.reason, "message": failure.message}
-        return _format_diagnostic({**item, "hint": failure.hint})
+        return _format_diagnostic(item)
     _init_project(root)
     _write_example(_read_section_setup()[reason], root)
     _write_example(code_blocks(entry), root)
@@ -320,7 +320,7 @@ def run_example(reason: Reason, root: Path) -> str:
         return _format_first(reason, _run_with_registry(reason, code_blocks(entry), root))
     if reason.startswith("Migration"):  # `migrate` has no JSON output
         lines = run("migrate", "--offline", cwd=root).err.partition("\n\n")[0].splitlines()
-        return "".join(f"{line}\n" for line in lines if f"[{reason}]" in line or line.startswith("  hint:"))
+        return "".join(f"{line}\n" for line in lines if f"[{reason}]" in line )
     if reason in _EXTRA_SETUP:
         _EXTRA_SETUP[reason](root)
     document = _CHECKS.get(reason, _check_offline)(root).json
@@ -334,8 +334,7 @@ def _format_first(reason: Reason, diagnostics: list[dict[str, Any]]) -> str:
 
 
 def _format_diagnostic(item: dict[str, Any]) -> str:
-    hint = f"  hint: {item['hint']}\n" if item["hint"] else ""
-    return f"{item['severity']}[{item['reason']}]: {item['message']}\n{hint}"
+    return f"{item['severity']}[{item['reason']}]: {item['message']}\n"
 
 
 def _format_blocked(document: dict[str, Any]) -> str:

@@ -167,7 +167,7 @@ def test_artifact_digests() -> None:
 def test_every_pair_lock_field_is_documented() -> None:
     lock = dataclasses.replace(full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", {}))
     lock = dataclasses.replace(lock, pins=(LockedPin("search", "", (), ()),))
-    listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Pair lock"], re.MULTILINE)
+    listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Agent lock"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])
 
 

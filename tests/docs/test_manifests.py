@@ -158,7 +158,7 @@ def test_reserved_variables_are_current() -> None:
 
 def test_config_example_shows_the_defaults() -> None:
     (document,) = _parse_examples(_CONFIG_PAGE)
-    assert decode_config(document) == (RenderConfig(document, target="ate.dev/v1alpha1"), [])
+    assert decode_config(document) == (RenderConfig(document, target="ateapi/v1"), [])
 
 
 def test_every_config_field_is_documented() -> None:

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
-from tests.docs.markdown import code_blocks, read_page, sections
+
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import EXAMPLE, tree
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/reference/lock.md")
 _PLUGINS = REPOSITORY / "examples" / "plugins"
-
-
-def test_git_attributes_table() -> None:
-    listed = re.findall(r"^\| `([^`]+)` \|", sections(_PAGE, 3)["Git attributes"], re.MULTILINE)
-    assert ATTRIBUTES_TEXT.splitlines()[1:] == listed
 
 
 def test_layout_covers_every_example_file() -> None:

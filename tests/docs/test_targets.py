@@ -12,20 +12,9 @@ from kagent_render.compiler.credentials import CredentialBinding, egress_rules
 from kagent_render.manifests.hub import SecretKeyRef, Variant
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.docs.target_table import PAGE, generate_page
-
-TEXT = read_page(PAGE)
 
 
-def test_generated_tables_are_current() -> None:
-    assert generate_page() == TEXT, "run `make golden`"
-
-
-def test_switching_example(tmp_path: Path) -> None:
-    for command, expected in console_commands(TEXT, "switch"):
-        status, output = run_command(command, tmp_path)
-        assert status == int(output.startswith(("error[", "Auto-merging", "CONFLICT"))), output
-        assert matches_output(expected, output), f"{command}\n{output}"
+TEXT = read_page("docs/reference/targets.md")
 
 
 def test_api_key_table_matches_adapters() -> None:
