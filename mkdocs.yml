@@ -4,7 +4,14 @@ use_directory_urls: false
 theme:
   name: material
   font: false
-  features: [content.code.copy, navigation.sections, search.highlight]
+  features: [content.code.copy, navigation.tabs, navigation.footer, search.highlight]
+  palette:
+  - media: "(prefers-color-scheme: light)"
+    scheme: default
+    toggle: {icon: material/weather-night, name: Switch to dark mode}
+  - media: "(prefers-color-scheme: dark)"
+    scheme: slate
+    toggle: {icon: material/weather-sunny, name: Switch to light mode}
 markdown_extensions:
 - pymdownx.superfences
 - toc: {permalink: true}
@@ -16,40 +23,45 @@ plugins:
       python:
         options: {show_root_heading: true, show_source: false, show_signature_annotations: true, separate_signature: true, filters: public}
 validation:
+  omitted_files: warn
   absolute_links: warn
   anchors: warn
   unrecognized_links: warn
 nav:
-- Home: index.md
-- concepts.md
-- Guides:
-  - guides/getting-started.md
+- Start:
+  - Home: index.md
+  - concepts.md
+- Review:
   - guides/kagent-0x.md
-  - guides/developing.md
-  - guides/testing.md
-  - guides/adopting.md
-  - guides/migrating.md
   - guides/kagent-controller.md
+  - guides/review.md
+  - guides/adopting.md
+  - guides/ci.md
+  - guides/inspecting.md
+  - guides/migrating.md
+  - guides/agent-plugins.md
+  - guides/other-tools.md
+  - guides/python-api.md
+- Develop:
+  - guides/developing.md
   - guides/conversations.md
+  - guides/testing.md
   - guides/tools.md
+  - guides/skills.md
   - guides/approvals.md
   - guides/checkpoints.md
-  - guides/review.md
-  - guides/ci.md
+  - guides/schemas.md
+  - guides/conformance.md
+- Deploy:
+  - guides/getting-started.md
+  - guides/local-backend.md
   - guides/gitops.md
   - guides/environments.md
   - guides/branches.md
-  - guides/skills.md
   - guides/upgrading.md
-  - guides/agent-plugins.md
-  - guides/inspecting.md
-  - guides/schemas.md
-  - guides/local-backend.md
-  - guides/conformance.md
+- Operate:
   - guides/operating.md
   - guides/access-control.md
-  - guides/other-tools.md
-  - guides/python-api.md
 - Reference:
   - reference/kagent-render.md
   - reference/kagent-apply.md
@@ -65,12 +77,12 @@ nav:
   - reference/targets.md
   - reference/compatibility.md
 - Design:
+  - design/architecture.md
+  - design/decisions.md
+  - design/instance-lifecycle.md
   - design/conversations.md
   - design/checkpoints.md
-  - design/architecture.md
   - design/controller.md
-  - design/decisions.md
   - design/dependencies.md
-  - design/instance-lifecycle.md
   - design/performance.md
   - design/requirements.md

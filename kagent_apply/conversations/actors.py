@@ -195,7 +195,7 @@ class Actors:
                 ) from None
             message = f"cannot send skills to the agent: {error.code().name}"
             raise DriverUnavailableError(
-                message, "retry; if the error persists, check the Actor's log"
+                message, "retry; if the error persists, check the agent's log"
             ) from None
 
 
@@ -215,5 +215,5 @@ def _find_actor(driver: ActorDriver, instance: Instance, path: str) -> Actor:
     member = next(member for member in instance.members if member.path == path)
     actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
     if actor is None or actor.uid != member.uid or actor.state is ActorState.DELETING:
-        raise ActorGoneError("the agent's Actor was deleted or replaced", _RECREATE_HINT)
+        raise ActorGoneError("the agent's sandbox was deleted or replaced", _RECREATE_HINT)
     return actor

@@ -37,7 +37,7 @@ _LOGGER: Final = logging.getLogger(__name__)
 _STORE_FAILURES: Final = FailureLog("cannot store the events of a task; retrying")
 
 _READ_AHEAD_EVENTS: Final = 256
-_LOG_HINT: Final = "check the Actor's log, then send the message again"
+_LOG_HINT: Final = "check the agent's log, then send the message again"
 _PERMANENT_CODES: Final = frozenset(
     {
         StatusCode.INVALID_ARGUMENT,

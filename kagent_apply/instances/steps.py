@@ -428,7 +428,7 @@ def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
 
 def describe_member(member: Member) -> str:
     """Name a member in an error message."""
-    return f"`{member.path}`" if member.path else "the root agent"
+    return f"`{member.path}`" if member.path else "the top agent"
 
 
 def _actor_name(context: StepContext, member: Member) -> ActorName:

@@ -371,8 +371,8 @@ def print_removals(report: RootReport, options: CliOptions) -> None:
 
 def describe_binding(isolation: Isolation, template: str) -> str:
     """Describe a sub-agent for display: Shared or Dedicated, its AgentTemplate, and where it runs."""
-    runtime = "in a separate runtime" if isolation is Isolation.DEDICATED else "in its parent's runtime"
-    return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {runtime}"
+    sandbox = "in a separate sandbox" if isolation is Isolation.DEDICATED else "in its parent's sandbox"
+    return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {sandbox}"
 
 
 def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:

@@ -228,7 +228,7 @@ def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]
             yield chosen_by.document.diagnostic(
                 Reason.CREDENTIAL_UNSUPPORTED,
                 chosen_by.field,
-                f"`{variable.name}` has conflicting values in one boundary, from"
+                f"`{variable.name}` has conflicting values in one sandbox, from"
                 f" {_describe_origin(variable)} and from {_describe_origin(other)}",
                 hint=f"use the same ModelConfig settings as the parent, or {chosen_by.isolation_hint}",
             )

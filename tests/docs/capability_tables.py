@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 
 from kagent_render.compiler.adapters import claude, codex
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, format_capability
-
 from kagent_render.compiler.capabilities.loader import load_catalog
 from tests.docs.markdown import fill_page, format_table
 from tests.support import REPOSITORY
@@ -47,7 +46,7 @@ _DESCRIPTIONS: Mapping[str, str] = {
 
 
 def generate_page() -> str:
-    return fill_page(PAGE,  records=_records(), reserved=_reserved_variables())
+    return fill_page(PAGE, records=_records(), reserved=_reserved_variables())
 
 
 def _records() -> str:

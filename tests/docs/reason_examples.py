@@ -320,7 +320,7 @@ def run_example(reason: Reason, root: Path) -> str:
         return _format_first(reason, _run_with_registry(reason, code_blocks(entry), root))
     if reason.startswith("Migration"):  # `migrate` has no JSON output
         lines = run("migrate", "--offline", cwd=root).err.partition("\n\n")[0].splitlines()
-        return "".join(f"{line}\n" for line in lines if f"[{reason}]" in line )
+        return "".join(f"{line}\n" for line in lines if f"[{reason}]" in line)
     if reason in _EXTRA_SETUP:
         _EXTRA_SETUP[reason](root)
     document = _CHECKS.get(reason, _check_offline)(root).json

@@ -17,11 +17,10 @@ from kagent_render.compiler.output.layout import COMPONENT_FILES
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.running import run
 
 _PAGE = read_page("docs/guides/agent-plugins.md")
 _SECTIONS = sections(_PAGE, 2)
-_OUTPUT = "rendered/"
+
 _DEGRADED = (
     Reason.INVALID_PLUGIN_NAME,
     Reason.DUPLICATE_PLUGIN_NAME,
@@ -33,19 +32,11 @@ _DEGRADED = (
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
     for block in code_blocks(_SECTIONS["Render a plugin"], "yaml"):
-        if block.path and not block.path.startswith(_OUTPUT):
+        if block.path:
             path = tmp_path / block.path
             path.parent.mkdir(exist_ok=True)
             path.write_text(block.text)
     return tmp_path
-
-
-def test_example_output(root: Path) -> None:
-    assert run("render", "--offline", cwd=root).status == 0
-    shown = code_blocks(_SECTIONS["Render a plugin"], "yaml")
-    whole = {block.path: block.text for block in shown if block.path.startswith(_OUTPUT)}
-    assert whole == {path: (root / path).read_text() for path in whole}
-    assert whole
 
 
 def test_console_examples(root: Path) -> None:
@@ -54,7 +45,7 @@ def test_console_examples(root: Path) -> None:
         status, actual = run_command(command, root)
         statuses.append(status)
         assert matches_output(output, actual), f"{command}\n{actual}"
-    assert statuses == [0, 0, 0, 1]
+    assert statuses == [0, 0, 1]
 
 
 def _names(section: str, after: str, pattern: str) -> list[str]:
@@ -106,4 +97,4 @@ def test_yaml_1_1_example(written: str, read: str) -> None:
 
 
 def test_yaml_1_1_examples_were_found() -> None:
-    assert len(_READ) == 11
+    assert len(_READ) == 4

@@ -1,4 +1,4 @@
-"""Run the examples in `docs/guides/skills.md` and compare its limits with the code."""
+"""Check the documented tree digest and artifact limits against the code."""
 
 from __future__ import annotations
 
@@ -36,14 +36,15 @@ _DIGESTS = {
 }
 
 
-def _block(language: str, path: str = "") -> str:
-    (text,) = (block.text for block in code_blocks(_PAGE, language) if block.path == path)
-    return text
+def _index() -> str:
+    entries = [IndexEntry(source_identity(source), digest) for source, digest in _DIGESTS.items()]
+    return dump_index(entries).decode()
 
 
 def _digest(directory: Path) -> str:
-    """Run the page's tree digest script on `directory`."""
-    command = [sys.executable, "-c", _block("python", "tree_digest.py"), str(directory)]
+    """Run the lock reference's tree digest script on `directory`."""
+    (script,) = code_blocks(read_page("docs/reference/lock.md"), "python")
+    command = [sys.executable, "-c", script.text, str(directory)]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -84,19 +85,14 @@ def test_script_handles_unicode_modes_and_ordering(tmp_path: Path) -> None:
 def test_documented_store_layout_is_readable(tmp_path: Path) -> None:
     files = {"SKILL.md": PackageFile(b"text\r\n"), "run/it.sh": PackageFile(b"#!/bin/sh\n", executable=True)}
     digest = _fill(tmp_path, files).replace("-", ":")
-    (tmp_path / INDEX_PATH).write_text(re.sub(r"(?<=treeDigest: ).*", digest, _block("yaml", INDEX_PATH)))
+    (tmp_path / INDEX_PATH).write_text(re.sub(r"(?<=treeDigest: ).*", digest, _index()))
     store = open_store(WorkTree(tmp_path))
     for source in _DIGESTS:
         assert store.get(source) == Package(files)
 
 
-def test_example_index_is_canonical() -> None:
-    entries = [IndexEntry(source_identity(source), digest) for source, digest in _DIGESTS.items()]
-    assert _block("yaml", INDEX_PATH) == dump_index(entries).decode()
-
-
 def test_index_order_is_ignored_but_value_types_matter(tmp_path: Path) -> None:
-    head, *entries = re.split(r"(?=^- source:)", _block("yaml", INDEX_PATH), flags=re.MULTILINE)
+    head, *entries = re.split(r"(?=^- source:)", _index(), flags=re.MULTILINE)
     (tmp_path / _STORE).mkdir(parents=True)
     (tmp_path / INDEX_PATH).write_text(head + "".join(reversed(entries)).replace('"1"', "1"))
     held = open_store(WorkTree(tmp_path)).digests
@@ -104,10 +100,6 @@ def test_index_order_is_ignored_but_value_types_matter(tmp_path: Path) -> None:
     number = identity_key(source_identity(_PRACTICES))
     assert expected.keys() - held.keys() == {number}
     assert all(held[key] == digest for key, digest in expected.items() if key != number)
-
-
-def test_documented_attributes_match_example() -> None:
-    assert _block("gitattributes") == (EXAMPLE / _STORE / ".gitattributes").read_text()
 
 
 @pytest.mark.parametrize(

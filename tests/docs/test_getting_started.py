@@ -40,11 +40,9 @@ def test_getting_started(tmp_path: Path) -> None:
     repository = tmp_path / "team"
     repository.mkdir()
     env = {"PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path / "state")}
-    for command, _ in console_commands(read_page("README.md"), "tour"):
+    for command, _ in console_commands(read_page("docs/index.md"), "tour"):
         run_command(command, repository)
-    *before, (serve, startup_output) = console_commands(_GUIDE, "serve")
-    for command, _ in before:
-        assert run_command(command, repository)[0] == 0
+    ((serve, startup_output),) = console_commands(_GUIDE, "serve")
     arguments = (*_PROGRAM, *shlex.split(serve)[1:])
     with run_in_terminal(arguments, repository, {**env, "KAGENT_APPLY_LISTEN": "127.0.0.1:0"}) as server:
         server.until_line("ready on ")

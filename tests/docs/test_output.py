@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 
-
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import EXAMPLE, tree
 from tests.support import REPOSITORY

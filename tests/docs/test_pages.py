@@ -1,6 +1,6 @@
 """References to the documentation resolve, and generated pages are up to date.
 
-`make docs` checks the links between pages.
+`make docs` checks the links between pages, and that the navigation lists them all.
 """
 
 import re
@@ -43,12 +43,6 @@ def test_tests_cited_for_requirements_exist() -> None:
     cited = re.findall(r"`([^`\s]+)::([^`]+)`", read_page("docs/design/requirements.md"))
     assert cited
     assert [name for path, name in cited if f"def {name}(" not in (REPOSITORY / path).read_text()] == []
-
-
-def test_index_lists_every_page() -> None:
-    docs = REPOSITORY / "docs"
-    pages = {path.relative_to(docs).as_posix() for path in docs.glob("*/*.md")}
-    assert pages - set(re.findall(r"\]\((.+?)\)", read_page("docs/index.md"))) == set()
 
 
 @pytest.mark.parametrize("program", PROGRAMS)

@@ -16,7 +16,7 @@ _FAILING = {"kagent-render diff --fail-on widening": 1}
 
 
 def test_console_example(tmp_path: Path) -> None:
-    for command, output in console_commands(_PAGE, "tour"):
+    for command, output in console_commands(read_page("docs/index.md") + _PAGE, "tour"):
         status, real = run_command(command, tmp_path)
         assert status == _FAILING.get(command, 0), real
         assert matches_output(output, real), f"{command}\n{real}"

@@ -13,7 +13,6 @@ from kagent_render.manifests.hub import SecretKeyRef, Variant
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 
-
 TEXT = read_page("docs/reference/targets.md")
 
 

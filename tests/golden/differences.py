@@ -1,7 +1,4 @@
-"""The fields that may differ between targets. All other output must be byte-identical.
-
-The table in `docs/reference/targets.md` is generated from these rows.
-"""
+"""The fields that may differ between targets. All other output must be byte-identical."""
 
 from __future__ import annotations
 
@@ -17,26 +14,25 @@ CONTAINER = "containers[0]"
 class Row:
     """The path of one field in each target, or an empty string if the target lacks it.
 
-    `moved` means that only the path differs. `notes` replace the two values in the generated table.
+    `moved` means that only the path differs.
     """
 
     what: str
     old: str
     new: str
     moved: bool = False
-    notes: tuple[str, str] = ("", "")
 
 
 MANIFEST = (
     Row("version", "apiVersion", ""),
     Row("kind", "kind", ""),
     Row("namespace", "metadata.namespace", "metadata.atespace", moved=True),
-    Row("name", "metadata.name", "metadata.name", notes=("differs by target", "differs by target")),
+    Row("name", "metadata.name", "metadata.name"),
     Row("labels", "metadata.labels", ""),
-    Row("annotations", "metadata.annotations", "", notes=("", "they are on the PreparedActorTemplate")),
+    Row("annotations", "metadata.annotations", ""),
     Row("pause image", "spec.pauseImage", ""),
-    Row("worker pool", "spec.workerSelector", "workerSelector", notes=("by name", "by name and namespace")),
-    Row("sandbox", "spec.sandboxClass", "", notes=("", "chosen by the worker pool")),
+    Row("worker pool", "spec.workerSelector", "workerSelector"),
+    Row("sandbox", "spec.sandboxClass", ""),
     Row("resource limits", "", "resources.limits"),
     Row("container", f"spec.{CONTAINER}.name", f"{CONTAINER}.name", moved=True),
     Row("image", f"spec.{CONTAINER}.image", f"{CONTAINER}.image", moved=True),
@@ -51,47 +47,21 @@ MANIFEST = (
 )
 """The fields of an ActorTemplate besides its environment."""
 
-ENV = f"{CONTAINER}.env[]"
-LITERAL = Row("literal", f"spec.{ENV}.value", f"{ENV}.value", moved=True, notes=("", "omitted if empty"))
-CREDENTIAL = Row("credential", f"spec.{ENV}.valueFrom.secretKeyRef", f"{ENV}.value")
-TARGET_VARIABLES = Row("variables added by the target", "", ENV)
 
 LOCK = (
     Row("target", "target", "target"),
-    Row("revision", "revision", "revision", notes=("differs by target", "differs by target")),
+    Row("revision", "revision", "revision"),
     Row("pause image", "inputs[spec.substrate.pauseImage]", ""),
     Row("resource limits", "", "inputs[spec.substrate.resources]"),
     Row("namespace of the worker pool", "", "inputs[spec.substrate.workerPoolNamespace]"),
     Row("preview gates", "", "inputs[spec.substrate.previewGates]"),
-    Row(
-        "default tools URL", "inputs[spec.tools.url]", "inputs[spec.tools.url]", notes=("", "a full DNS name")
-    ),
-    Row("Service names", "egress[].origins", "egress[].origins", notes=("", "end in `.svc.cluster.local`")),
-    Row(
-        "credential bindings",
-        "",
-        "credentials[].bindings",
-        notes=("", "`hostname`, `header` and `prefix` of each header"),
-    ),
-    Row("egress policy", "", "egress[].rules", notes=("", "a rule for each origin")),
-    Row(
-        "ActorTemplate",
-        "boundaries[].actorTemplate",
-        "boundaries[].actorTemplate",
-        notes=("differs by target",) * 2,
-    ),
-    Row(
-        "ActorTemplate digest",
-        "boundaries[].specDigest",
-        "boundaries[].specDigest",
-        notes=("covers `spec`", "covers everything except `metadata`"),
-    ),
-    Row(
-        "ActorTemplate file",
-        "boundaries[].manifest",
-        "boundaries[].manifest",
-        notes=("named after the ActorTemplate",) * 2,
-    ),
+    Row("default tools URL", "inputs[spec.tools.url]", "inputs[spec.tools.url]"),
+    Row("Service names", "egress[].origins", "egress[].origins"),
+    Row("credential bindings", "", "credentials[].bindings"),
+    Row("egress policy", "", "egress[].rules"),
+    Row("ActorTemplate", "boundaries[].actorTemplate", "boundaries[].actorTemplate"),
+    Row("ActorTemplate digest", "boundaries[].specDigest", "boundaries[].specDigest"),
+    Row("ActorTemplate file", "boundaries[].manifest", "boundaries[].manifest"),
 )
 """The fields of a lock, below `spec`, that may differ."""
 
