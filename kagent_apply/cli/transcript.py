@@ -27,20 +27,23 @@ def transcript(context: ClientContext, instance_id: str) -> None:
 
     If the server does not have the instance, the conversations of `kagent-apply run` are searched.
     """
+    revision = ""
     try:
         instance = context.find(instance_id)
         turns = [
             context.client.get_turn(*instance, it.id)
             for it in reversed(context.client.list_tasks(*instance).tasks)
         ]
+        with suppress(RequestError):  # A share gives access only to the conversation.
+            revision = context.client.get(*instance).prepared_revision
     except RequestError:
         if not (found := _find_local(instance_id, list(_state_home().glob("*/conversations/*")))):
             raise
         turns = _read_turns(*found)
     if context.output != "text":
-        click.echo(serialize_values({"turns": turns}, context.output))
+        click.echo(serialize_values({"revision": revision or None, "turns": turns}, context.output))
     elif turns:
-        click.echo("\n\n".join("\n".join(map(printable, _format_turn(turn))) for turn in turns))
+        click.echo("\n\n".join(_format_history(turns, revision)))
     else:
         click.echo("no messages have been sent yet", err=True)
 
@@ -115,6 +118,15 @@ def _read_turns(directory: Path, instance_id: str) -> list[dict[str, Any]]:
             tasks = TaskStore(store.database)
             stored, _ = tasks.page(instance_id, "", 2**31 - 1, inherited=True)
             return [describe_turn(tasks, task) for task in reversed(stored)]
+
+
+def _format_history(turns: list[dict[str, Any]], current: str) -> Iterator[str]:
+    """Yield each turn's text and a line for each update. `current` is the instance's revision, if known."""
+    for turn, following in zip(turns, [*(it["revision"] for it in turns[1:]), current], strict=True):
+        yield "\n".join(map(printable, _format_turn(turn)))
+        if following not in ("", turn["revision"]):
+            before, after = (it.removeprefix("sha256:")[:12] for it in (turn["revision"], following))
+            yield printable(f"* updated from revision {before} to {after}")
 
 
 def _format_turn(turn: Mapping[str, Any]) -> Iterator[str]:

@@ -92,6 +92,7 @@ class Conversations:
         path: str = "",
         parent: str = "",
         timeout: float | None = None,
+        refusal: Exception | None = None,
     ) -> Task:
         """Store a new task for the message and run it in the background.
 
@@ -100,6 +101,8 @@ class Conversations:
 
         When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
         then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
+
+        If `refusal` is given, it is raised instead of starting a new task.
         """
         _validate_message(instance, message)
         if message.task_id:
@@ -117,6 +120,7 @@ class Conversations:
             parent=parent,
             timeout=timeout,
             revision=instance.revision,
+            refused=refusal is not None,
         )
         while True:
             # If the client disconnects during the commit, the task must still start.
@@ -134,6 +138,8 @@ class Conversations:
                     current = await asyncio.to_thread(self._store.instance, name)
                     instance = current or instance
                     new = replace(new, revision=instance.revision)
+                case Conflict.REFUSED if refusal:
+                    raise refusal
                 case Conflict.BUSY if parent:
                     await asyncio.sleep(self._limits.poll_interval)
                 case Conflict.BUSY:

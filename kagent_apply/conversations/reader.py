@@ -132,6 +132,7 @@ class TaskReader:
         self.finishing = False
         self._output_bytes = sum(map(len, task.events[1:]))
         self._token = ""
+        self._previous: StoredTask | None = None
         # A waiting task gets a reader only to be canceled, which does not require waking the actor.
         self._dispatched = task.stored.dispatched and current.status.state not in protocol.WAITING_STATES
         # Whether it is safe to send the message if the actor has no record of the task. After a crash it
@@ -181,6 +182,9 @@ class TaskReader:
             self._log.tasks.is_suspending, self._instance.id
         ):
             await asyncio.sleep(self._limits.poll_interval)
+        self._previous = await asyncio.to_thread(self._log.tasks.find_previous, self._instance.id, self._task)
+        if self._previous and self._previous.revision != self._task.revision:
+            self._reverted = True  # An update restores a crashed actor from its snapshot.
         backoff, give_up_at = Backoff(0.05, 2.0), None
         while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
             self._responded = False
@@ -348,16 +352,13 @@ class TaskReader:
 
         Tasks are checked newest first, stopping at the first one that the actor still has.
         """
-        tasks, task = self._log.tasks, self._task
-        while True:
-            page, _ = await asyncio.to_thread(tasks.page, self._instance.id, task.path, 1, before=task.id)
-            if not page:
-                return
-            task = page[0]
+        tasks, task = self._log.tasks, self._previous
+        while task is not None:
             if task.dispatched and not task.lost:
                 if await _remembers(client, task.id):
                     return
                 await asyncio.to_thread(tasks.mark_lost, task.key)
+            task = await asyncio.to_thread(tasks.find_previous, self._instance.id, task)
 
     def _failed(self, failure: Failure) -> StreamResponse:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)

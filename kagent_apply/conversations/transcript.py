@@ -44,6 +44,7 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
     failure = protocol.read_failure(task.status)
     return {
         "id": task.id,
+        "revision": stored.revision,
         "state": a2a_pb2.TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
         "message": "\n".join(part.text for message in task.history[:1] for part in message.parts),
         "calls": calls,

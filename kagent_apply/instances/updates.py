@@ -22,12 +22,14 @@ def check_update(executor: OperationExecutor, instance: Instance, new: PreparedR
     """Raise OperationError, with the reason, if the instance's saved state cannot continue on `new`."""
     old = executor.store.revision(instance.agent, instance.revision) or new
     before, after = ({member.path: member.adapter for member in it.members} for it in (old, new))
-    if not isinstance(executor.drivers(new.target), ActorUpdater):
-        problem = "the server cannot move Substrate's actors to another ActorTemplate"
+    if not isinstance(driver := executor.drivers(new.target), ActorUpdater):
+        problem = f"Substrate `{new.target}` cannot move an Actor to another ActorTemplate"
     elif changed := sorted(before.keys() ^ after.keys()):
         problem = f"the Dedicated agent `{changed[0]}` was {'added' if changed[0] in after else 'removed'}"
     elif before != after:
         problem = f"the engine changed from `{before['']}` to `{after['']}`"
+    elif not all(map(driver.can_update, old.members, new.members)):
+        problem = "the snapshot location or the volumes changed"
     else:
         return
     message, hint = f"cannot update the instance, because {problem}", "start a new conversation"

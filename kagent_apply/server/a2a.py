@@ -16,7 +16,7 @@ from google.protobuf.message_factory import GetMessageClass
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.steps import instance_name
-from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.errors import FieldViolation, Reason, StatusCode
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.a2a_access import ConversationAccess
 from kagent_apply.server.auth.policy import SharedAction
@@ -169,9 +169,15 @@ class A2AHandlers:
         instance = await self._authorize(call, request.tenant, SharedAction.SEND)
         if request.message.task_id and call.caller:  # The transcript shows who approved a call.
             request.message.metadata[SENDER_KEY] = call.caller.subject
+        refusal = None
         if call.dependencies.update_before_turn and not request.message.task_id:
-            instance = await asyncio.to_thread(_update, call, instance)
-        return instance, await self.conversations.send(instance, request.message)
+            try:
+                instance = await asyncio.to_thread(_update, call, instance)
+            except OperationError as error:
+                if error.status is not StatusCode.FAILED_PRECONDITION:
+                    raise
+                refusal = error  # A repeated message starts no turn, so it is still answered.
+        return instance, await self.conversations.send(instance, request.message, refusal=refusal)
 
     async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
         if any(
@@ -184,16 +190,9 @@ class A2AHandlers:
 def _update(call: RpcContext, instance: Instance) -> Instance:
     """Move an instance to its agent's current revision, or raise the reason why the turn is refused."""
     operations = call.dependencies.operations
-    try:
-        if operations.plan_update(instance).revision == instance.revision:
-            return instance
-        return operations.update(
-            instance.creator, instance_name(instance), min(call.timeout(), _UPDATE_SECONDS)
-        )
-    except OperationError as error:
-        if error.reason is not Reason.TASK_IN_PROGRESS:
-            raise
-        return instance  # The message either repeats the open task's or is rejected.
+    if operations.plan_update(instance).revision == instance.revision:
+        return instance
+    return operations.update(instance.creator, instance_name(instance), min(call.timeout(), _UPDATE_SECONDS))
 
 
 async def _reject_push(_request: Any, _call: RpcContext) -> None:

@@ -367,12 +367,10 @@ _REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("target_key")
 
 _INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
 
-_ACTOR_TEMPLATES: Final = (
-    select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
-    .join(PREPARED_MEMBER)
-    .distinct()
-    .order_by(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
+_ACTOR_TEMPLATES: Final = select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template).join(
+    PREPARED_MEMBER
 )
+_BUSY: Final = SELECT_INSTANCE.where(INSTANCE.c.operation.is_not(None))
 
 _INSERT_REVISION: Final = InsertIfAbsent(PREPARED_REVISION, PREPARED_REVISION.c.key)
 _LOCK_REVISION_SHARED: Final = (
@@ -461,9 +459,13 @@ def find_revision(connection: Connection, agent: AgentName, revision: str) -> Pr
 
 
 def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
-    """Return the ActorTemplate names of all stored revisions, by namespace."""
+    """Return the ActorTemplate names of all stored revisions and unfinished updates, by namespace."""
+    names = {(namespace, name) for namespace, name in connection.execute(_ACTOR_TEMPLATES)}
+    for instance in map(read_instance, connection.execute(_BUSY).mappings()):
+        previous = (member.previous_template for member in instance.members)
+        names.update((instance.agent.namespace, name) for name in previous if name)
     found: dict[str, list[str]] = {}
-    for namespace, name in connection.execute(_ACTOR_TEMPLATES):
+    for namespace, name in sorted(names):
         found.setdefault(namespace, []).append(name)
     return found
 

@@ -275,6 +275,7 @@ TASK: Final = Table(
     Column("instance", ForeignKey("instance.id", ondelete="CASCADE"), nullable=False),
     Column("path", PlainText, nullable=False),
     Column("parent", PlainText, nullable=False),
+    Column("revision", PlainText, nullable=False),
     Column("message_key", DIGEST, nullable=False, unique=True),
     Column("message_digest", DIGEST, nullable=False),
     Column("state", Integer, nullable=False),

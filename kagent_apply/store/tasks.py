@@ -54,6 +54,7 @@ class Conflict(Enum):
     WAITING = auto()
     PARENT_ENDED = auto()
     UPDATED = auto()
+    REFUSED = auto()
 
 
 class Status(NamedTuple):
@@ -76,6 +77,7 @@ class StoredTask(NamedTuple):
 
     Attributes:
         key: The primary key. Newer tasks have larger keys.
+        revision: The digest of the revision that ran the task.
         dispatched: Whether the task's latest message may have reached the actor.
         lost: Whether a crash made the actor forget this turn of the conversation.
         result: The final A2A Task in serialized form, or None while the task is open.
@@ -84,6 +86,7 @@ class StoredTask(NamedTuple):
     key: int
     id: str
     path: str
+    revision: str
     dispatched: bool = False
     stop: str | None = None
     lost: bool = False
@@ -94,7 +97,8 @@ class StoredTask(NamedTuple):
 class NewTask:
     """A task to insert. `parent` is the ID of the calling agent's task, and `timeout` is in seconds.
 
-    If `revision` is set, the task is accepted only while the instance has that revision.
+    If `revision` is set, the task is accepted only while the instance has that revision. If `refused` is
+    true, it is never accepted, but a message that was sent before still gets its existing task.
     """
 
     id: str
@@ -107,6 +111,7 @@ class NewTask:
     parent: str = ""
     timeout: float | None = None
     revision: str = ""
+    refused: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,10 +136,17 @@ _LEASE_END: Final = Now() + bindparam("seconds", type_=SECONDS)
 _SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
 
 _SELECT: Final = select(
-    *TASK.c["key", "id", "path"], TASK.c.token_digest.is_not(None), *TASK.c["stop", "lost", "result"]
+    *TASK.c["key", "id", "path", "revision"],
+    TASK.c.token_digest.is_not(None),
+    *TASK.c["stop", "lost", "result"],
 )
 _FIND: Final = _SELECT.where(
     IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.id == bindparam("task_id")
+)
+_FIND_PREVIOUS: Final = (
+    _SELECT.where(IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.key < bindparam("task_key"))
+    .order_by(TASK.c.key.desc())
+    .limit(1)
 )
 _FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
     TASK.c.message_key == bindparam("message_key")
@@ -203,6 +215,11 @@ class TaskStore:
     def find(self, instance_id: str, path: str, task_id: str) -> StoredTask | None:
         """Look up a task in a member's conversation, including the tasks that a fork inherited."""
         rows = self._read(_FIND, instance_id=instance_id, member=path, task_id=task_id)
+        return StoredTask(*rows[0]) if rows else None
+
+    def find_previous(self, instance_id: str, task: StoredTask) -> StoredTask | None:
+        """Look up the task before `task` in the same member's conversation."""
+        rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=task.path, task_key=task.key)
         return StoredTask(*rows[0]) if rows else None
 
     def find_open(self, key: int) -> MemberTask | None:
@@ -474,11 +491,14 @@ def _admit(
         return Conflict.PARENT_ENDED
     if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
         return Conflict.WAITING if other.state in _WAITING_STATES else Conflict.BUSY
+    if new.refused:
+        return Conflict.REFUSED
     values = {
         "id": new.id,
         "instance": new.instance,
         "path": new.path,
         "parent": new.parent,
+        "revision": row["revision"],
         "message_digest": new.message_digest,
         "timeout": new.timeout,
         "holder": lease.holder,
@@ -488,7 +508,7 @@ def _admit(
     _insert_events(connection, [Event(key, 1, new.first_event)])
     if row["active_at"] is None:
         connection.execute(_MARK_ACTIVE, instance)
-    return StoredTask(key, new.id, new.path)
+    return StoredTask(key, new.id, new.path, row["revision"])
 
 
 def _insert_events(connection: Connection, events: list[Event]) -> None:

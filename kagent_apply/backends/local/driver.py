@@ -197,6 +197,10 @@ class LocalDriver:
             self._runner.stop(actor.name, deadline)
         return replace(actor, state=ActorState.SUSPENDED)
 
+    def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:  # noqa: ARG002
+        """Return True, because an actor's directory does not depend on its ActorTemplate."""
+        return True
+
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         """Record that a suspended actor belongs to another ActorTemplate. Its data is kept."""
         with self._lock(actor.name, timeout):

@@ -279,11 +279,16 @@ class ControlDriver:
 
     def _require_actor(self, actor: Actor, deadline: RetryBudget) -> Actor:
         """Read the actor again. Raise ActorGoneError if it is missing, replaced or being deleted."""
-        found = self._get_actor(actor.name, deadline)
+        return self._messages.read_actor(self._require_message(actor, deadline), actor.name)
+
+    def _require_message(self, actor: Actor, deadline: RetryBudget) -> Any:
+        """Do the same as `_require_actor`, but return the response to GetActor."""
+        reply = read_resource(self._transport, self._messages.get_actor(actor.name), deadline)
+        found = None if reply is None else self._messages.read_actor(reply, actor.name)
         if found is None or not _is_same(actor, found) or found.state is ActorState.DELETING:
             message = "is being deleted" if found and _is_same(actor, found) else "no longer exists"
             raise ActorGoneError(f"{describe_actor(actor.name)} {message}", "create a new instance")
-        return found
+        return reply
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
         """Resume or suspend an actor, and wait until it reaches the state `goal` or crashes.

@@ -170,8 +170,12 @@ class SnapshotDriver(Protocol):
 class ActorUpdater(Protocol):
     """A driver that can move an actor to another ActorTemplate. Updating an instance needs this."""
 
+    def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:
+        """Return whether an actor's data can move from one ActorTemplate to the other. Must not block."""
+        ...
+
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Make a suspended actor use the member's ActorTemplate, and keep its durable data. Idempotent."""
+        """Make a suspended or crashed actor use the member's ActorTemplate, and keep its durable data."""
         ...
 
 

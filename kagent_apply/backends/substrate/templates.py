@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
+import copy
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final, NoReturn
 
 from google.protobuf.message import Message
@@ -45,6 +45,7 @@ _SNAPSHOT_FAILED_HINT: Final = (
     " template again, delete it with `kubectl ate delete actor-template` and restart kagent-apply"
 )
 
+_CACHED_TEMPLATES: Final = 256
 _PAGE_SIZE: Final = 500
 _MAX_PAGES: Final = 1_000
 """Limits pagination if a server never stops returning pages."""
@@ -82,14 +83,18 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
             f"a revision for `{revision.target}` cannot run on Substrate 1.0",
             "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
+    return copy.deepcopy(_parse_template(member.manifest, revision.agent.namespace, member.actor_template))
+
+
+@lru_cache(_CACHED_TEMPLATES)
+def _parse_template(manifest: bytes, atespace: str, name: str) -> ateapi_v1_pb2.ActorTemplate:
     try:
-        template = read_template(committed_document(member).get("spec", {}))
+        template = read_template(_read_document(manifest, name).get("spec", {}))
     except MalformedError as error:
-        _reject_template(member, str(error))
-    identity = (template.metadata.atespace, template.metadata.name)
-    if identity != (revision.agent.namespace, member.actor_template):
-        _reject_template(member, "its name or atespace does not match the lock")
-    template.metadata.CopyFrom(ateapi_v1_pb2.ResourceMetadata(atespace=identity[0], name=identity[1]))
+        _reject_template(name, str(error))
+    if (template.metadata.atespace, template.metadata.name) != (atespace, name):
+        _reject_template(name, "its name or atespace does not match the lock")
+    template.metadata.CopyFrom(ateapi_v1_pb2.ResourceMetadata(atespace=atespace, name=name))
     template.ClearField("status")
     return template
 
@@ -105,34 +110,42 @@ def committed_rules(
         raise DriverRejectedError(message, _RENDER_HINT) from None
 
 
-def committed_document(member: PreparedMember) -> Mapping[str, Any]:
-    """Parse a member's manifest into a mapping. Raise DriverRejectedError if it is invalid."""
+def _read_document(manifest: bytes, name: str) -> Mapping[str, Any]:
+    """Parse the manifest of the ActorTemplate `name`. Raise DriverRejectedError if it is invalid."""
     try:
-        documents = read_yaml(member.manifest)
+        documents = read_yaml(manifest)
     except YAMLInvalidError:
-        _reject_template(member, "it is not valid YAML")
+        _reject_template(name, "it is not valid YAML")
     if len(documents) != 1 or not isinstance(documents[0].value, dict):
-        _reject_template(member, "expected exactly one YAML mapping")
+        _reject_template(name, "expected exactly one YAML mapping")
     value: Mapping[str, Any] = documents[0].value
     return value
 
 
 def template_variables(member: PreparedMember) -> dict[str, str]:
     """Return the environment variables in a member's ActorTemplate, except those for credentials."""
-    document = committed_document(member)
+    document = _read_document(member.manifest, member.actor_template)
     entries = document["spec"]["containers"][0].get("env", ())
     credentials = {credential.env for credential in member.credentials}
     return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
 
 
-def _reject_template(member: PreparedMember, reason: str) -> NoReturn:
-    raise DriverRejectedError(
-        f"the committed ActorTemplate `{member.actor_template}` is invalid: {reason}", _RENDER_HINT
-    )
+def storage_layout(member: PreparedMember) -> object:
+    """Return the volumes, mounts and snapshot location of a member's ActorTemplate, for comparison."""
+    spec = _read_document(member.manifest, member.actor_template)["spec"]
+    location = spec.get("snapshotConfig", {}).get("storageLocation", "").rstrip("/")
+    return spec.get("volumes"), spec["containers"][0].get("volumeMounts"), location
+
+
+def _reject_template(name: str, reason: str) -> NoReturn:
+    raise DriverRejectedError(f"the committed ActorTemplate `{name}` is invalid: {reason}", _RENDER_HINT)
 
 
 def ensure_template(
-    transport: Transport, matcher: TemplateMatcher, deadline: RetryBudget, before_create: Callable[[], None]
+    transport: Transport,
+    template: ateapi_v1_pb2.ActorTemplate,
+    deadline: RetryBudget,
+    before_create: Callable[[], None],
 ) -> bool:
     """Create an ActorTemplate if it is missing, and return whether its golden snapshot is ready.
 
@@ -140,21 +153,20 @@ def ensure_template(
         DriverRejectedError: The ActorTemplate in Substrate differs from the committed one, or Substrate
             failed to take its golden snapshot.
     """
-    template = matcher.committed
     name = ActorName(template.metadata.atespace, template.metadata.name)
     request = ateapi_v1_pb2.CreateActorTemplateRequest(actor_template=template)
     create = Call("CreateActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
-    while (live := _get_template(transport, name, deadline)) is None:
+    while (live := get_template(transport, name, deadline)) is None:
         before_create()
         reply = call_once(transport, create, deadline)
         if not isinstance(reply, StatusError):
-            return _is_ready(matcher, _validate_template(reply, name), name)
+            return _is_ready(template, _validate_template(reply, name), name)
         if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
             error = to_driver_error(create.method, create.subject, reply, _env_values(template))
             raise _explain_preview_gate(template, reply) or error
         if not deadline.pause():
             raise unconfirmed_error(create.method, create.subject, reply, _env_values(template))
-    return _is_ready(matcher, live, name)
+    return _is_ready(template, live, name)
 
 
 def _explain_preview_gate(
@@ -177,7 +189,7 @@ def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget
     If someone recreates the ActorTemplate while this function is retrying, the new one is kept.
     """
     uid = ""
-    while (live := _get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
+    while (live := get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
         uid = live.metadata.uid
         options = ateapi_v1_pb2.DeleteOptions(uid=uid)
         request = ateapi_v1_pb2.DeleteActorTemplateRequest(actor_template=object_ref(name), options=options)
@@ -216,13 +228,15 @@ def _validate_list_item(template: ateapi_v1_pb2.ActorTemplate, atespace: str, su
     return name
 
 
-def _is_ready(matcher: TemplateMatcher, live: ateapi_v1_pb2.ActorTemplate, name: ActorName) -> bool:
-    if field := matcher.difference(live):
+def _is_ready(
+    template: ateapi_v1_pb2.ActorTemplate, live: ateapi_v1_pb2.ActorTemplate, name: ActorName
+) -> bool:
+    if field := _compare(template.SerializeToString(), live.SerializeToString()):
         message = f"{_describe_template(name)} differs from the committed manifest at `{field}`"
         raise DriverRejectedError(message, _DRIFT_HINT)
     golden = live.status.golden_snapshot_status
     if golden.error_message:
-        text = sanitize_text(golden.error_message, _env_values(matcher.committed))
+        text = sanitize_text(golden.error_message, _env_values(template))
         raise DriverRejectedError(
             f"{_describe_template(name)} cannot be used" + (f": {text}" if text else ""),
             _SNAPSHOT_FAILED_HINT,
@@ -230,9 +244,10 @@ def _is_ready(matcher: TemplateMatcher, live: ateapi_v1_pb2.ActorTemplate, name:
     return bool(golden.golden_tag.name)
 
 
-def _get_template(
+def get_template(
     transport: Transport, name: ActorName, deadline: RetryBudget
 ) -> ateapi_v1_pb2.ActorTemplate | None:
+    """Read an ActorTemplate from Substrate, or return None if it does not exist."""
     request = ateapi_v1_pb2.GetActorTemplateRequest(actor_template=object_ref(name))
     live = read_resource(
         transport,
@@ -258,36 +273,10 @@ def _env_values(template: ateapi_v1_pb2.ActorTemplate) -> list[str]:
     return [variable.value for container in template.containers for variable in container.env]
 
 
-@dataclass(slots=True)
-class TemplateMatcher:
-    """Checks whether the ActorTemplate in Substrate matches the committed one.
-
-    The last spec that matched is remembered, so that it need not be compared field by field again.
-    """
-
-    committed: ateapi_v1_pb2.ActorTemplate
-    _last_match: bytes = dataclasses.field(
-        default=b"", init=False
-    )  # Any match is valid, so no lock is needed.
-
-    def difference(self, live: ateapi_v1_pb2.ActorTemplate) -> str | None:
-        """Return the path of the first field that differs, or None if the templates match."""
-        spec = _serialize_spec(live)
-        if spec == self._last_match:
-            return None
-        found = first_difference(self.committed, live)
-        if found is None:
-            self._last_match = spec
-        return found
-
-
-def _serialize_spec(live: ateapi_v1_pb2.ActorTemplate) -> bytes:
-    """Serialize an ActorTemplate without its metadata and status, for comparison as bytes."""
-    spec = ateapi_v1_pb2.ActorTemplate()
-    spec.CopyFrom(live)
-    spec.ClearField("metadata")
-    spec.ClearField("status")
-    return spec.SerializeToString(deterministic=True)
+@lru_cache(_CACHED_TEMPLATES)
+def _compare(committed: bytes, live: bytes) -> str | None:
+    """Cache `first_difference` for serialized templates, which every new instance compares again."""
+    return first_difference(*map(ateapi_v1_pb2.ActorTemplate.FromString, (committed, live)))
 
 
 def first_difference(committed: Message, live: Message) -> str | None:

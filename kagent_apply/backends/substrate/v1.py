@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
@@ -27,13 +27,14 @@ from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState,
 from kagent_apply.backends.substrate.tags import create_tag, delete_tag, require_tag
 from kagent_apply.backends.substrate.templates import (
     API_NAME,
-    TemplateMatcher,
     committed_rules,
     committed_template,
     delete_template,
     ensure_template,
+    get_template,
     list_templates,
     object_ref,
+    storage_layout,
 )
 from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import DriverError, DriverRejectedError, DriverUnavailableError
@@ -43,16 +44,13 @@ from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 POLICY_NAME: Final = "default"
 """Substrate allows one egress policy per actor, always with this name."""
 
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+
 _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
 """Statuses that may mean the actor no longer exists."""
 
 _READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
 """If writing an egress policy fails with one of these statuses, read the policy before retrying."""
-
-Value = TypeVar("Value")
-
-_MAX_CACHE_ENTRIES: Final = 256
-"""The cache is cleared when it reaches this size."""
 
 
 class V1Driver(ControlDriver):
@@ -63,13 +61,11 @@ class V1Driver(ControlDriver):
     ) -> None:
         super().__init__(transport, V1Messages(), clock)
         self._router = router
-        self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
-        self._rules: IdentityCache[ateapi_v1_pb2.EgressPolicyTemplate] = IdentityCache()
         self._atespaces: set[str] = set()
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         """Ensure that the atespace and ActorTemplates exist, and return whether they are ready."""
-        templates = [self._template(revision, member) for member in revision.members]
+        templates = [committed_template(revision, member) for member in revision.members]
         deadline, atespace = self._begin(timeout), revision.agent.namespace
         if atespace not in self._atespaces:
             self._ensure_atespace(atespace, deadline)
@@ -85,7 +81,7 @@ class V1Driver(ControlDriver):
         """Set the actor's egress policy to the committed rules and return the actor."""
         if member.egress is None:
             return actor
-        rules = self._rules.get(member, None, partial(committed_rules, member.egress, member))
+        rules = committed_rules(member.egress, member)
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline)
         read_back = partial(self._require_actor, found, deadline)
@@ -145,9 +141,41 @@ class V1Driver(ControlDriver):
             raise to_driver_error(call.method, call.subject, reply)
         return found
 
+    def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:
+        """Return whether two ActorTemplates have the same volumes, mounts and snapshot location."""
+        return storage_layout(before) == storage_layout(after)
+
+    def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Move a suspended actor to another ActorTemplate. A crashed one first returns to its snapshot."""
+        deadline = self._begin(timeout)
+        if actor.state is ActorState.CRASHED:
+            actor = self.suspend(self._revert(actor, deadline), deadline.remaining())
+        # Substrate replaces the whole Actor, and rejects the write if its version is out of date.
+        while (live := self._require_message(actor, deadline)).actor_template.name != member.actor_template:
+            live.actor_template.name = member.actor_template
+            request = ateapi_v1_pb2.UpdateActorRequest(actor=live)
+            call = Call("UpdateActor", describe_actor(actor.name), request, ateapi_v1_pb2.Actor)
+            reply = call_once(self._transport, call, deadline)
+            if not isinstance(reply, StatusError):
+                return self._messages.read_actor(reply, actor.name)
+            if reply.code not in AMBIGUOUS_CODES or not deadline.pause():
+                raise to_driver_error(call.method, call.subject, reply)
+        return self._messages.read_actor(live, actor.name)
+
     def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
-        """Copy a suspended actor's snapshot to a tag, and return once the copy is durable."""
-        return create_tag(self._transport, actor.name, name, self._begin(timeout))
+        """Copy a suspended actor's snapshot to a tag, and return once the copy is durable.
+
+        A tag can only start actors of the template under which its snapshot was taken. An actor that has not
+        run since it was updated is therefore resumed and suspended first.
+        """
+        deadline = self._begin(timeout)
+        snapshot = _newest_snapshot(self._require_message(actor, deadline))
+        template = get_template(
+            self._transport, ActorName(actor.template_namespace, actor.actor_template), deadline
+        )
+        if snapshot and template and snapshot.actor_template_uid != template.metadata.uid:
+            self.suspend(self.resume(actor, deadline.remaining()), deadline.remaining())
+        return create_tag(self._transport, actor.name, name, deadline)
 
     def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
         """Create a suspended actor from a snapshot's tag, or return the existing actor with that name."""
@@ -168,11 +196,9 @@ class V1Driver(ControlDriver):
         """Delete an unused ActorTemplate if it exists."""
         delete_template(self._transport, ActorName(namespace, actor_template), self._begin(timeout))
 
-    def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
-        key = revision.target, revision.agent.namespace
-        return self._templates.get(member, key, lambda: TemplateMatcher(committed_template(revision, member)))
-
-    def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
+    def _ensure_template(
+        self, template: ateapi_v1_pb2.ActorTemplate, atespace: str, deadline: RetryBudget
+    ) -> bool:
         """Create an ActorTemplate if it is missing, and return whether it is ready.
 
         If someone has deleted the whole atespace, the atespace is recreated first.
@@ -248,29 +274,13 @@ class V1Messages:
         return validate_actor(actor, name, API_NAME, has_uid=True)
 
 
+def _newest_snapshot(actor: ateapi_v1_pb2.Actor) -> ateapi_v1_pb2.Snapshot | None:
+    return max(actor.status.snapshots, key=lambda snapshot: snapshot.generation, default=None)
+
+
 def _is_upload_pending(actor: ateapi_v1_pb2.Actor) -> bool:
-    newest = max(actor.status.snapshots, key=lambda snapshot: snapshot.generation, default=None)
-    completed = ateapi_v1_pb2.SNAPSHOT_STORAGE_STATE_COMPLETED
+    newest, completed = _newest_snapshot(actor), ateapi_v1_pb2.SNAPSHOT_STORAGE_STATE_COMPLETED
     return newest is not None and newest.durable_snapshot.state != completed
-
-
-class IdentityCache(Generic[Value]):
-    """A thread-safe cache keyed by object identity, for immutable objects that are not hashable."""
-
-    def __init__(self) -> None:
-        self._entries: dict[tuple[int, Hashable], tuple[object, Value]] = {}
-
-    def get(self, source: object, extra_key: Hashable, make: Callable[[], Value]) -> Value:
-        """Return the value cached for `source` and `extra_key`, calling `make` on a miss."""
-        key = id(source), extra_key
-        found = self._entries.get(key)
-        if found is not None and found[0] is source:
-            return found[1]
-        value = make()
-        if len(self._entries) >= _MAX_CACHE_ENTRIES:
-            self._entries.clear()
-        self._entries[key] = source, value  # Keeping `source` alive prevents reuse of its id.
-        return value
 
 
 def write_policy(
@@ -351,45 +361,19 @@ def rule_set(rules: Iterable[ateapi_v1_pb2.EgressRule]) -> frozenset[bytes]:
 
 
 def _normalize_rule(rule: ateapi_v1_pb2.EgressRule) -> ateapi_v1_pb2.EgressRule:
-    """Return a copy of an egress rule with default ports filled in and all lists sorted."""
+    """Return a copy of an egress rule with default ports, lowercase header names and sorted lists."""
     normalized = ateapi_v1_pb2.EgressRule()
     normalized.CopyFrom(rule)
-    if normalized.HasField("http"):
-        _normalize_destinations(normalized.http, 80)
-        _normalize_effects(normalized.http)
-    if normalized.HasField("https"):
-        _normalize_destinations(normalized.https, 443)
-        _normalize_effects(normalized.https)
-    if normalized.HasField("tls_passthrough"):
-        _normalize_destinations(normalized.tls_passthrough, None)
+    for field, part in normalized.ListFields():
+        part.hostnames.sort()
+        part.ports.numbers.sort()
+        if field.name not in _DEFAULT_PORTS:
+            continue
+        if not part.ports.numbers and not part.ports.HasField("all"):
+            part.ports.numbers.append(_DEFAULT_PORTS[field.name])
+        for header in part.effects.replace_headers:
+            header.header = header.header.lower()
+        part.effects.replace_headers.sort(key=lambda header: header.header)
+        if not part.effects.ByteSize():
+            part.ClearField("effects")  # An empty field must equal an unset one.
     return normalized
-
-
-def _normalize_destinations(
-    part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule | ateapi_v1_pb2.TlsPassthroughRule,
-    port: int | None,
-) -> None:
-    names, numbers = sorted(part.hostnames), sorted(part.ports.numbers)
-    if port is not None and not numbers and not part.ports.HasField("all"):
-        numbers = [port]
-    del part.hostnames[:]
-    part.hostnames.extend(names)
-    del part.ports.numbers[:]
-    part.ports.numbers.extend(numbers)
-
-
-def _normalize_effects(part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule) -> None:
-    """Lowercase and sort the names of the headers that an egress rule replaces, so rules can be compared.
-
-    An empty `effects` field is cleared, so that it equals an unset one.
-    """
-    headers = []
-    for header in part.effects.replace_headers:
-        copied = ateapi_v1_pb2.CredentialHeader()
-        copied.CopyFrom(header)
-        copied.header = header.header.lower()
-        headers.append(copied)
-    del part.effects.replace_headers[:]
-    part.effects.replace_headers.extend(sorted(headers, key=lambda header: header.header))
-    if not part.effects.ByteSize():
-        part.ClearField("effects")

@@ -1,10 +1,10 @@
-"""Test checkpoints against a fake Substrate of each API version."""
+"""Test checkpoints and updates against a fake Substrate of each API version."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
@@ -24,7 +24,7 @@ from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
-from tests.apply.backends.substrate.harness import make_harness, revision
+from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 
 TIMEOUT = 60
 
@@ -139,3 +139,52 @@ def test_missing_or_replaced_tag_is_neither_used_nor_deleted(scenario: Scenario,
     scenario.operations.delete("alice", InstanceName("team", failed.id), TIMEOUT)
     scenario.checkpoints.delete("alice", CheckpointName("team", checkpoint.id), TIMEOUT)
     assert not {"CreateActor", "DeleteTag"} & set(scenario.control.calls)
+
+
+def _update(scenario: Scenario, instance: InstanceName, **spec: Any) -> Instance:
+    """Move an instance to a revision with the ActorTemplate `new`, which has the fields `spec`."""
+    document = {**DOCUMENT, "metadata": {"atespace": "team", "name": "new"}, **spec}
+    new = replace(revision(member(document, actor_template="new")), revision=f"sha256:{'2' * 64}")
+    scenario.operations.executor.drivers(new.target).prepare(new, TIMEOUT)
+    with patch.object(scenario.operations, "_revisions", Mock(serving=lambda _: new)):
+        return scenario.operations.update("alice", instance, TIMEOUT)
+
+
+def test_checkpoint_right_after_an_update_can_be_forked(scenario: Scenario) -> None:
+    updated = _update(scenario, scenario.source)
+    assert scenario.fork(scenario.save()).revision == updated.revision
+
+
+@pytest.mark.parametrize("fault", [None, Fault("ABORTED"), Fault("UNAVAILABLE", late=True)])
+def test_crashed_fork_is_updated(scenario: Scenario, fault: Fault | None) -> None:
+    fork = scenario.fork(scenario.save())
+    actor = scenario.control.actors["team", fork.members[0].actor]
+    actor.status.state = api.ACTOR_STATE_CRASHED
+    scenario.control.fail("UpdateActor", fault)
+    _update(scenario, InstanceName("team", fork.id))
+    assert (actor.actor_template.name, actor.status.state) == ("new", api.ACTOR_STATE_SUSPENDED)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"snapshotConfig": {"storageLocation": "s3://elsewhere"}},
+        {"volumes": [{"name": "more", "durableDir": {}}]},
+    ],
+)
+def test_update_that_substrate_would_reject_changes_nothing(scenario: Scenario, spec: dict[str, Any]) -> None:
+    before = scenario.operations.executor.store.instance(scenario.source)
+    with pytest.raises(OperationError) as caught:
+        _update(scenario, scenario.source, **spec)
+    assert caught.value.reason == "UPDATE_REFUSED"
+    assert scenario.operations.executor.store.instance(scenario.source) == before
+
+
+def test_unfinished_update_keeps_the_old_template_in_use(scenario: Scenario) -> None:
+    store = scenario.operations.executor.store
+    scenario.control.fail("SuspendActor", Fault("PERMISSION_DENIED"))
+    with pytest.raises(OperationError):
+        _update(scenario, scenario.source)
+    assert store.actor_templates() == {"team": ["new", TEMPLATE]}
+    _update(scenario, scenario.source)
+    assert store.actor_templates() == {"team": ["new"]}

@@ -9,12 +9,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from kagent_apply import Settings
 from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.server.components import Components
+from kagent_apply.store.interface import TaskOpenError
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.e2e import agents, composition
@@ -132,6 +134,19 @@ def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:
         assert "hello" in service.call("owner", "send", kept, "hello").out
         assert service.revision(kept) == revision("coordinator", edition(2, EXAMPLE))
         assert "has no revision" in service.call("owner", "send", removed, "hello").err
+
+
+def test_message_that_misses_an_update_does_not_run_on_the_old_revision(tmp_path: Path) -> None:
+    with serving(tmp_path, on_new_revision="update") as service:
+        instance = service.create("coordinator")
+        first = ("owner", "send", instance, "first", "--message-id", "first")
+        service.call(*first)
+        service.deploy_second_edition_without_the_reviewer()
+        # The update finds an open task, which has ended by the time the message is stored.
+        with patch("kagent_apply.store.queries.switch_revision", side_effect=TaskOpenError):
+            assert service.call("owner", "send", instance, "second").status == 1
+            assert "first" in service.call(*first).out
+        assert "second" not in service.call("owner", "tasks", instance).out
 
 
 def test_idle_instances_are_deleted(tmp_path: Path) -> None:

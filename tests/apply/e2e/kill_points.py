@@ -1,4 +1,4 @@
-"""Kill the server at a chosen store write or Substrate call."""
+"""Kill the server at a chosen write to the store or the backend."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import os
 import signal
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from kagent_apply.backends.local import directories
 from kagent_apply.backends.local.driver import LocalDriver
@@ -17,10 +18,9 @@ from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.sql import SqlStore
 
 _STEPS = (
-    (SqlStore, "reserve replace"),  # Lease renewals are excluded because their timing varies.
+    (SqlStore, "reserve replace switch_revision"),  # Lease renewals are excluded because their timing varies.
     (CheckpointStore, "begin record_snapshots mark_deleting mark_deleted"),
-    (GrpcTransport, "call"),
-    (LocalDriver, "create restrict resume suspend delete save_snapshot restore delete_snapshot"),
+    (LocalDriver, "create restrict resume suspend update delete save_snapshot restore delete_snapshot"),
     (directories, "_write_record"),  # A directory is complete, but has not been published.
 )
 
@@ -58,3 +58,11 @@ def count_steps(fatal: KillSwitch) -> None:
     for owner, names in _STEPS:
         for name in names.split():
             setattr(owner, name, fatal.step()(getattr(owner, name)))
+    call = GrpcTransport.call
+
+    def count_write(transport: GrpcTransport, method: str, *arguments: Any) -> Any:
+        # A kill after a read leaves the same state as one before it.
+        with nullcontext() if method.startswith("Get") else fatal.step():
+            return call(transport, method, *arguments)
+
+    setattr(GrpcTransport, "call", count_write)  # noqa: B010

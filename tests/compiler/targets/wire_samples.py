@@ -180,7 +180,7 @@ ACTOR = v1(
 )
 SUSPEND = v1("SuspendOptions", mode=enum(1, 1, "DURABILITY_MODE_SYNCHRONOUS"))
 v1("GetActorRequest ResumeActorRequest RevertActorRequest", actor=nested(1, REF))
-v1("CreateActorRequest SuspendActorResponse RevertActorResponse", actor=nested(1, ACTOR))
+v1("CreateActorRequest UpdateActorRequest SuspendActorResponse RevertActorResponse", actor=nested(1, ACTOR))
 v1("SuspendActorRequest", actor=nested(1, REF), options=nested(2, SUSPEND))
 v1("ResumeActorResponse", actor=nested(1, ACTOR), resumed=(wire.number(2, 1), True))
 v1("DeleteActorRequest", actor=nested(1, REF), options=nested(2, DELETE))

@@ -154,6 +154,7 @@ def _tasks() -> None:
         sa.Column("instance", _TEXT, nullable=False),
         sa.Column("path", _TEXT, nullable=False),
         sa.Column("parent", _TEXT, nullable=False),
+        sa.Column("revision", _TEXT, nullable=False),
         sa.Column("message_key", sa.LargeBinary(), nullable=False),
         sa.Column("message_digest", sa.LargeBinary(), nullable=False),
         sa.Column("state", sa.Integer(), nullable=False),

@@ -417,6 +417,12 @@ class CreateActorRequest(_message.Message):
     actor: Actor
     def __init__(self, actor: _Optional[_Union[Actor, _Mapping]] = ...) -> None: ...
 
+class UpdateActorRequest(_message.Message):
+    __slots__ = ("actor",)
+    ACTOR_FIELD_NUMBER: _ClassVar[int]
+    actor: Actor
+    def __init__(self, actor: _Optional[_Union[Actor, _Mapping]] = ...) -> None: ...
+
 class SuspendActorRequest(_message.Message):
     __slots__ = ("actor", "options")
     ACTOR_FIELD_NUMBER: _ClassVar[int]

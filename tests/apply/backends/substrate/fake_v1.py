@@ -49,6 +49,7 @@ class V1Control(FakeControl):
             ("DeleteActorTemplate", self._delete_template),
             ("CreateActor", self._create_actor),
             ("GetActor", self._get_actor),
+            ("UpdateActor", self._update_actor),
             ("ResumeActor", self._resume),
             ("SuspendActor", self._suspend),
             ("RevertActor", self._revert),
@@ -149,6 +150,27 @@ class V1Control(FakeControl):
             _put(actor, state)
         return actor
 
+    def _update_actor(self, request: api.UpdateActorRequest) -> api.Actor:
+        sent = request.actor
+        if not (sent.metadata.uid and sent.metadata.version):
+            raise StatusError("INVALID_ARGUMENT", "actor.metadata: uid and version are required")
+        actor = _require(self.actors, (sent.metadata.atespace, sent.metadata.name))
+        if (actor.metadata.uid, actor.metadata.version) != (sent.metadata.uid, sent.metadata.version):
+            raise StatusError("ABORTED", "concurrent update conflict")
+        if sent.source_tag != actor.source_tag:
+            raise StatusError("INVALID_ARGUMENT", "actor.source_tag: field is immutable")
+        if sent.actor_template != actor.actor_template:
+            old, new = (self.templates.get(_key(it.actor_template)) for it in (actor, sent))
+            if actor.status.state != SUSPENDED:
+                raise StatusError("FAILED_PRECONDITION", "the actor must be suspended")
+            if new is None:
+                raise StatusError("FAILED_PRECONDITION", "actor template not found")
+            if old is not None and _storage(old) != _storage(new):
+                raise StatusError("FAILED_PRECONDITION", "volumes, mounts or storage locations differ")
+        actor.actor_template.CopyFrom(sent.actor_template)
+        actor.metadata.version += 1
+        return actor
+
     def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
         status = _require(self.actors, _key(request.actor)).status
         self.restore(status, "state", StatusError("RESOURCE_EXHAUSTED", "no worker has room for the actor"))
@@ -159,7 +181,9 @@ class V1Control(FakeControl):
         was_suspended = _require(self.actors, _key(request.actor)).status.state == SUSPENDED
         actor = self._move(request.actor, "SuspendActor", {RUNNING, SUSPENDING, SUSPENDED})
         if not was_suspended:
-            storage = actor.status.snapshots.add(generation=next(self._numbers)).durable_snapshot
+            snapshot = actor.status.snapshots.add(generation=next(self._numbers))
+            snapshot.actor_template_uid = self.templates[_key(actor.actor_template)].metadata.uid
+            storage = snapshot.durable_snapshot
             is_uploaded = request.options.mode == api.DURABILITY_MODE_SYNCHRONOUS
             storage.state = (
                 api.SNAPSHOT_STORAGE_STATE_COMPLETED if is_uploaded else api.SNAPSHOT_STORAGE_STATE_PENDING
@@ -190,7 +214,7 @@ class V1Control(FakeControl):
         if actor.status.state != SUSPENDED or not actor.status.snapshots:
             raise StatusError("FAILED_PRECONDITION", "the actor must be suspended and have a snapshot")
         self._set_metadata(tag.metadata)
-        tag.status.actor_template_uid = self.templates[_key(actor.actor_template)].metadata.uid
+        tag.status.actor_template_uid = actor.status.snapshots[-1].actor_template_uid
         tag.status.snapshot.durable_snapshot.state = api.SNAPSHOT_STORAGE_STATE_COMPLETED
         self.tags[key] = tag
         return tag
@@ -245,6 +269,11 @@ def _require(kept: dict[Key, Resource], key: Key) -> Resource:
     return found
 
 
+def _storage(template: api.ActorTemplate) -> object:
+    mounts = [list(container.volume_mounts) for container in template.containers]
+    return list(template.volumes), mounts, template.snapshot_config.storage_location.rstrip("/")
+
+
 def _check_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> None:
     if options.uid and options.uid != metadata.uid:
         raise StatusError("ABORTED", "UID conflict")
@@ -252,3 +281,4 @@ def _check_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> No
 
 def _put(actor: Any, state: int) -> None:
     actor.status.state = state
+    actor.metadata.version += 1
