@@ -9,14 +9,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import groupby
-from typing import Final
+from typing import Final, TypeVar
 
 from a2a.types.a2a_pb2 import StreamResponse, Task
 
 from kagent_apply.conversations import errors
 from kagent_apply.model.instance import Instance
-from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.interface import LeaseRequest, StoreFullError
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
 from kagent_runtime.protocol import NUMBER_KEY, apply_event, is_final
 
@@ -25,6 +26,8 @@ _RECENT_EVENTS: Final = 8
 """How many of a task's earlier events stay in memory for clients when new events are stored."""
 _MAX_BATCH_TASKS: Final = 10_000
 """The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
+
+T = TypeVar("T")
 
 TaskCallback = Callable[[Instance, str, Task], None]
 """Receives a task that has ended, with its instance and its agent's binding path, on any thread."""
@@ -114,7 +117,7 @@ class EventLog:
                     batch[appender] = appender.queued.copy()
             held: set[int] = set()
             try:
-                held = await asyncio.to_thread(self._write_batch, batch)
+                held = await self._write([it.key for it in batch], lambda: self._write_batch(batch))
             finally:
                 for appender, events in batch.items():
                     if appender.key not in held:
@@ -144,7 +147,7 @@ class EventLog:
             return stored
 
         await appender.flush()
-        if await asyncio.to_thread(write) and (feed := self._feeds.get(appender.key)):
+        if await self._write([appender.key], write) and (feed := self._feeds.get(appender.key)):
             feed.publish(appender.last, [event], ended=is_final(event))
 
     async def acquire(self) -> Sequence[int]:
@@ -206,6 +209,15 @@ class EventLog:
         self.closed = True
         for feed in self._feeds.values():
             feed.fail(errors.server_stopping)
+
+    async def _write(self, keys: Sequence[int], write: Callable[[], T]) -> T:
+        """Run a write for some tasks. If the disk is full, tell their clients, who would wait forever."""
+        try:
+            return await asyncio.to_thread(write)
+        except StoreFullError as error:
+            for feed in filter(None, map(self._feeds.get, keys)):
+                feed.fail(partial(StoreFullError, error.message, error.hint))
+            raise
 
     async def _refresh(self, feeds: dict[int, _Feed]) -> None:
         def read() -> dict[int, tuple[int, list[StreamResponse]]]:

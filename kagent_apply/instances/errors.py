@@ -76,9 +76,9 @@ def from_driver_error(error: DriverError) -> OperationError:
 
 
 def from_store_error(error: StoreError) -> OperationError:
-    """Convert a database failure to an API error with the gRPC status INTERNAL."""
-    hint = "retry the request, or get the instance to check its state"
-    return OperationError(StatusCode.INTERNAL, Reason.STORE_FAILED, str(error), hint)
+    """Convert a database failure to an API error."""
+    hint = error.hint or "retry the request, or get the instance to check its state"
+    return OperationError(error.status, error.reason, str(error), hint)
 
 
 def from_failure(failure: Failure, instance: str) -> OperationError:

@@ -34,7 +34,7 @@ from kagent_apply.instances.steps import (
     instance_name,
     leased_operation,
 )
-from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.errors import DriverError, DriverRejectedError, Reason
 from kagent_apply.model.instance import (
     Failure,
     FailureReason,
@@ -204,7 +204,7 @@ class OperationExecutor:
             return ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE)
         except StoreError as error:
             run.error = from_store_error(error)
-            return PhaseResult.INTERNAL
+            return PhaseResult.INTERNAL if error.reason is Reason.STORE_FAILED else PhaseResult.UNAVAILABLE
         except OperationError as error:
             run.error = error
             return PhaseResult.UNAVAILABLE

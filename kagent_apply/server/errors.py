@@ -130,12 +130,8 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
             )
         case OperationError() if error.reason is not Reason.INTERNAL:
             return RpcFailure(error.status, error.reason, error.message, error.hint)
-        case ConversationError():
-            return RpcFailure(error.status, error.reason, error.message, error.hint)
-        case StoreError():
-            return RpcFailure(
-                "INTERNAL", Reason.STORE_FAILED, str(error), "retry when the store is available"
-            )
+        case ConversationError() | StoreError():
+            return RpcFailure(error.status, error.reason, error.message, error.hint or "retry later")
         case _:
             message = f"internal server error with incident ID `{incident}`"
             return RpcFailure(

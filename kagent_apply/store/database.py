@@ -14,12 +14,25 @@ from sqlalchemy import Connection
 from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, SQLAlchemyError
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
-from kagent_apply.store.interface import StoreError
+from kagent_apply.store.interface import StoreError, StoreFullError, StoreUnavailableError
 
 T = TypeVar("T")
 
 
 WRITE_UNCONFIRMED: Final = "the store did not confirm the write; it may or may not have been applied"
+_DISK_FULL: Final = "the store's disk is full"
+_DISK_PROBLEMS: Final = {
+    "SQLITE_FULL": _DISK_FULL,
+    "53100": _DISK_FULL,
+    **dict.fromkeys(
+        ("SQLITE_IOERR_WRITE", "SQLITE_IOERR_SHMSIZE"), f"{_DISK_FULL} or failing, or a quota is exceeded"
+    ),
+}
+"""The message for each of SQLite's error names and PostgreSQL's SQLSTATE codes that is about the disk."""
+
+_READ_ONLY: Final = "25006"
+"""The SQLSTATE code with which a standby server refuses writes during a failover."""
+
 Work = Callable[["Connection"], T]
 """A function that runs statements on a connection. It must not commit or roll back."""
 
@@ -61,10 +74,13 @@ def to_store_error(error: Exception, *, writing: bool) -> StoreError:
     cause = error.orig if isinstance(error, DBAPIError) else error.__cause__
     if isinstance(cause, StoreError):
         return cause
+    code = getattr(cause or error, "sqlite_errorname", None) or getattr(cause, "sqlstate", None)
+    if code in _DISK_PROBLEMS:
+        return StoreFullError(_DISK_PROBLEMS[code], "free space on the database's volume, then retry")
     if isinstance(error, PoolTimeoutError):
-        return StoreError("timed out waiting for a free database connection")
-    if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)):
-        return StoreError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
+        return StoreUnavailableError("timed out waiting for a free database connection")
+    if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)) or code == _READ_ONLY:
+        return StoreUnavailableError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
     return StoreError("the store rejected the write" if writing else "the store rejected the query")
 
 

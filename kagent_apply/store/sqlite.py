@@ -17,7 +17,7 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import SQLAlchemyError
 
 from kagent_apply.store.database import Batcher, BatchItem, Work, convert_database_errors, to_store_error
-from kagent_apply.store.interface import StoreError, StoreOpenError
+from kagent_apply.store.interface import StoreFullError, StoreOpenError, StoreUnavailableError
 from kagent_apply.store.migrations import migrate
 from kagent_apply.store.queries import release_all_leases
 
@@ -80,7 +80,7 @@ class GroupCommit:
         with self._in_use:
             if self._connection.closed:
                 for item in items:
-                    item.error = StoreError("the store is closed")
+                    item.error = StoreUnavailableError("the store is closed")
             else:
                 self._commit(items)
 
@@ -162,8 +162,10 @@ def open_sqlite(path: Path) -> SQLiteDatabase:
         ) from None
     try:
         return _open_locked(path, lock)
-    except (SQLAlchemyError, sqlite3.Error):
+    except (SQLAlchemyError, sqlite3.Error) as error:
         os.close(lock)
+        if isinstance(cause := to_store_error(error, writing=True), StoreFullError):
+            raise cause from None
         raise StoreOpenError(
             "cannot open the store: the file is corrupt, read-only or not a SQLite database",
             "use a different path, or restore the file from a backup",

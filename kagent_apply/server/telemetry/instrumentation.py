@@ -13,8 +13,10 @@ from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
 from kagent_apply.backends.substrate.transport import Transport
+from kagent_apply.background import FailureLog
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_apply.server.telemetry.tracing import continue_trace, mark_failed, start_span
+from kagent_apply.store.interface import StoreError
 from kagent_render.compiler.targets.messages import call_path
 
 _UNTRACED: Final = ("/grpc.health.", "/grpc.reflection.")
@@ -104,7 +106,8 @@ def _error_code(error: Exception) -> str:
 
 
 def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
-    """Return a proxy for the store that times and traces each call and counts failures."""
+    """Return a proxy for the store that times and traces each call and counts and logs failures."""
+    failures = FailureLog("a call to the store failed")
 
     @contextmanager
     def around(call: str) -> Iterator[None]:
@@ -113,6 +116,9 @@ def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
             with start_span(tracer, f"store {call}", SpanKind.CLIENT):
                 yield
             failed = False
+        except StoreError as error:
+            failures.report(error)
+            raise
         finally:
             metrics.record_store_call(call, time.monotonic() - started, failed=failed)
 

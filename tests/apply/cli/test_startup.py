@@ -178,7 +178,7 @@ def _fill_store(server: ServerProcess) -> Iterator[str]:
     for number in range(2_000):
         done = server.call("create", *AGENT, "--request-id", f"r{number}", "-o", "json")
         if done.status:
-            assert "INTERNAL" in done.err, done.err
+            assert "disk is full" in done.err, done.err
             return
         yield json.loads(done.out)["agentInstance"]["id"]
     raise AssertionError("the disk is never full")

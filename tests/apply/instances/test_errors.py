@@ -192,10 +192,11 @@ RPC_REASONS = {
     *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
     *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
     *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
+    *(Reason.STORE_UNAVAILABLE, Reason.STORE_FULL),
     FailureReason.SNAPSHOT_UNUSABLE,
     *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
 }
-"""Reasons that are tested in `tests/apply/server` and `tests/apply/checkpoints`."""
+"""Reasons that are tested in `tests/apply/server`, `tests/apply/cli` and `tests/apply/checkpoints`."""
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import psycopg
 import pytest
 
 from kagent_apply.model.instance import Instance, State
-from kagent_apply.store.interface import StoreError
+from kagent_apply.store.interface import StoreError, StoreUnavailableError
 from kagent_apply.store.postgresql import TimeoutConnection
 from kagent_apply.store.sql import SqlStore, open_store
 from tests import postgresql
@@ -179,7 +179,7 @@ def test_calls_to_frozen_server_time_out() -> None:
                 results = [done.exception() for done in [pool.submit(calls[n % 4]) for n in range(24)]]
         finally:
             server.thaw()
-        assert {type(error) for error in results} == {StoreError}
+        assert {type(error) for error in results} == {StoreUnavailableError}
         until(lambda: _is_reachable(store))
         now = store.instance(name(found))
         assert now is not None

@@ -13,7 +13,7 @@ import pytest
 from sqlalchemy import Connection, text
 
 from kagent_apply.store.database import Work
-from kagent_apply.store.interface import StoreError
+from kagent_apply.store.interface import StoreError, StoreUnavailableError
 from kagent_apply.store.sqlite import SQLiteDatabase, open_sqlite
 
 
@@ -127,7 +127,7 @@ def test_failed_commit_fails_only_its_batch(database: SQLiteDatabase) -> None:
 
     results = run_as_batch(database, [insert(1), break_commit, insert(2)])
     assert results[0].result() == 0
-    assert [type(result.exception()) for result in results[1:]] == [StoreError] * 3
+    assert [type(result.exception()) for result in results[1:]] == [StoreUnavailableError] * 3
     assert stored(database) == []
     assert database.write(insert(3)) == 3
     assert stored(database) == [3]
