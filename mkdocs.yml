@@ -12,7 +12,9 @@ theme:
   - media: "(prefers-color-scheme: dark)"
     scheme: slate
     toggle: {icon: material/weather-sunny, name: Switch to light mode}
+extra_css: [style.css]
 markdown_extensions:
+- pymdownx.highlight: {pygments_lang_class: true}
 - pymdownx.superfences
 - toc: {permalink: true}
 hooks: [scripts/mkdocs_hooks.py]

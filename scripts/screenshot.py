@@ -42,7 +42,7 @@ def _run_review() -> str:
 if __name__ == "__main__":
     review = Text.from_ansi(_run_review().rstrip())
     console = Console(record=True, file=io.StringIO(), width=max(map(len, review.split())))
-    console.print(review)
+    console.print(review, end="\n\n")  # Without a blank line, the frame clips the last one.
     svg = console.export_svg(title="kagent-render diff", unique_id="review")
     # GitHub blocks the web fonts that rich links to.
     (REPOSITORY / "docs/images/review.svg").write_text(re.sub(r"\s*@font-face {[^}]*}", "", svg))

@@ -121,7 +121,7 @@ class _DiagramBuilder:
         outer = self._add_box(
             self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
         )
-        inner = {runtime.path: self._add_box("runtime", outer) for runtime in pair.runtimes}
+        inner = {runtime.path: self._add_box("sandbox", outer) for runtime in pair.runtimes}
         ids: dict[str, str] = {}
         for agent in pair.agents:
             lines = (agent.name,) if agent.name == agent.template else (agent.name, agent.template)

@@ -9,8 +9,11 @@ import click
 import pytest
 
 from scripts.cli_reference import PROGRAMS, generate_page, walk_commands
+from tests.docs.embedded import PAGES
 from tests.docs.markdown import read_page
 from tests.support import REPOSITORY
+
+_FLAGS_OF_OTHER_PROGRAMS = set()
 
 
 @pytest.mark.parametrize("name", ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"])
@@ -43,6 +46,23 @@ def test_tests_cited_for_requirements_exist() -> None:
     cited = re.findall(r"`([^`\s]+)::([^`]+)`", read_page("docs/design/requirements.md"))
     assert cited
     assert [name for path, name in cited if f"def {name}(" not in (REPOSITORY / path).read_text()] == []
+
+
+def test_flags_cited_in_the_docs_exist() -> None:
+    known = {
+        flag
+        for name, program in PROGRAMS.items()
+        for context in walk_commands(program, name)
+        for option in context.command.get_params(context)
+        for flag in (*option.opts, *option.secondary_opts)
+    }
+    cited = {
+        flag
+        for page in ("README.md", "SECURITY.md", *PAGES)
+        for code in re.findall(r"(?:`(?=--)|kagent-(?:render|apply) [a-z]+ )[^`\n|]*", read_page(page))
+        for flag in re.findall(r"--[a-z][a-z-]*[a-z]\b(?!-)", code)
+    }
+    assert cited - known <= _FLAGS_OF_OTHER_PROGRAMS
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
