@@ -13,7 +13,15 @@ from tests.docs.embedded import PAGES
 from tests.docs.markdown import read_page
 from tests.support import REPOSITORY
 
-_FLAGS_OF_OTHER_PROGRAMS = set()
+_FLAGS_OF_OTHER_PROGRAMS = {
+    "--agents",
+    "--filter",
+    "--force-conflicts",
+    "--server-side",
+    "--ingress-allowed-spiffe-ids",
+    "--preview",
+    "--snapshot-location",
+}
 
 
 @pytest.mark.parametrize("name", ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"])
