@@ -19,6 +19,9 @@ from scripts import upstream_crds
 TESTS = Path(__file__).parent
 REPOSITORY = TESTS.parent
 
+_GO_ENVIRONMENT = {**os.environ, "CGO_ENABLED": "0"}
+"""Copied before the tests change XDG_CACHE_HOME, so that Go uses the cache that `.ci/install` filled."""
+
 
 def skip_or_fail(reason: str) -> None:
     """Skip the test because a dependency is missing. In CI, fail instead."""
@@ -62,7 +65,7 @@ def go_tool(package: str, version: str) -> Path:
                 [find_go(), "install", f"{package}@{version}"],
                 capture_output=True,
                 text=True,
-                env={**os.environ, "CGO_ENABLED": "0", "GOBIN": directory},
+                env={**_GO_ENVIRONMENT, "GOBIN": directory},
             )
             if result.returncode:
                 skip_or_fail(f"the Go toolchain could not build {package}: {result.stderr[-2000:]}")
@@ -113,7 +116,7 @@ def go_program(name: str) -> Path:
             cwd=source,
             capture_output=True,
             text=True,
-            env={**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=mod"},
+            env={**_GO_ENVIRONMENT, "GOFLAGS": "-mod=mod"},
         )
         if result.returncode:
             skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")
