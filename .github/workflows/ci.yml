@@ -28,12 +28,15 @@ jobs:
     - run: make lint docs
 
   unit:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13"]
+        include:
+        - {os: ubuntu-24.04, python: "3.11"}
+        - {os: ubuntu-24.04, python: "3.13"}
+        - {os: macos-15, python: "3.13"} # This job has never been run.
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
