@@ -42,7 +42,7 @@ spec:
         matchLabelKeys: [pod-template-hash]
       containers:
       - name: kagent-apply
-        image: kagent-apply
+        # There is no default image, so the API server rejects this Deployment until a patch sets one.
         args: [serve, --config, /etc/kagent-apply/settings/settings.yaml]
         env:
         - name: KAGENT_APPLY_STORE

@@ -1,5 +1,5 @@
-# Deploys kagent-apply. Add this directory to `resources` in your kustomization, then set the image and
-# replace settings.yaml and policy.yaml. See docs/guides/operating.md.
+# Deploys kagent-apply. Add this directory to `resources` in your kustomization, patch in your image, and
+# replace settings.yaml and policy.yaml. See examples/cluster and docs/guides/operating.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kagent
@@ -21,7 +21,3 @@ configMapGenerator:
   files:
   - settings.yaml
   - policy.yaml
-images:
-- name: kagent-apply
-  newName: registry.example.com/kagent-apply
-  digest: sha256:0000000000000000000000000000000000000000000000000000000000000000

@@ -121,10 +121,6 @@ def test_without_the_component_the_pod_has_no_token(base: list[Any], cluster: li
     assert _one(cluster, "Deployment")["spec"]["template"]["spec"]["automountServiceAccountToken"] is True
 
 
-def test_image_is_pinned_by_digest(container: Any) -> None:
-    assert re.fullmatch(r"[^:@]+@sha256:[0-9a-f]{64}", container["image"])
-
-
 def test_selectors_find_the_pod(base: list[Any], pod: Any) -> None:
     labels = pod["metadata"]["labels"].items()
     selectors = [

@@ -18,7 +18,9 @@ pytestmark = pytest.mark.oracle
 
 _SETTINGS = yaml.safe_load((REPOSITORY / "kustomize/argocd-health/health.yaml").read_text())
 SCRIPT = _SETTINGS["data"]["resource.customizations.health.ate.dev_ActorTemplate"]
-_CHECKS = yaml.safe_load((REPOSITORY / "examples/flux/agents.yaml").read_text())["spec"]["healthCheckExprs"]
+_CHECKS = yaml.safe_load((REPOSITORY / "examples/cluster/flux/agents.yaml").read_text())["spec"][
+    "healthCheckExprs"
+]
 (CHECK,) = [check for check in _CHECKS if check["kind"] == "PreparedRevision"]
 
 

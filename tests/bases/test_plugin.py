@@ -52,7 +52,7 @@ def test_argo_cd_knows_every_key() -> None:
 
 
 def test_example_uses_the_plugin_name() -> None:
-    application = yaml.safe_load((REPOSITORY / "examples/argocd/plugin/application.yaml").read_text())
+    application = yaml.safe_load((REPOSITORY / "examples/cluster/argocd/agents-with-plugin.yaml").read_text())
     version = SPEC.get("version")
     expected = f"{PLUGIN['metadata']['name']}-{version}" if version else PLUGIN["metadata"]["name"]
     assert application["spec"]["source"]["plugin"]["name"] == expected
@@ -76,7 +76,7 @@ def test_announced_parameters_are_accepted(incident: Path) -> None:
 
 
 def test_the_examples_parameters_are_known(incident: Path) -> None:
-    application = yaml.safe_load((REPOSITORY / "examples/argocd/plugin/application.yaml").read_text())
+    application = yaml.safe_load((REPOSITORY / "examples/cluster/argocd/agents-with-plugin.yaml").read_text())
     parameters = application["spec"]["source"]["plugin"]["parameters"]
     result = call(SPEC["generate"], incident, {"ARGOCD_APP_PARAMETERS": json.dumps(parameters)})
     assert result.status != 2, result.err
@@ -95,9 +95,9 @@ def steps() -> list[str]:
     return [line for line in lines if line and not line.startswith("#")]
 
 
-def test_both_stages_use_the_configurable_base_image(steps: list[str]) -> None:
+def test_stages_use_the_configurable_base_images(steps: list[str]) -> None:
     bases = [line.split()[1] for line in steps if line.startswith("FROM")]
-    assert bases == ["${KUSTOMIZE_IMAGE}", "${HELM_IMAGE}", "${PYTHON_IMAGE}", "${PYTHON_IMAGE}"]
+    assert set(bases) == {"${KUSTOMIZE_IMAGE}", "${PYTHON_IMAGE}"}
     assert steps[0].startswith("ARG PYTHON_IMAGE=")
 
 

@@ -35,7 +35,7 @@ CRDS = {
 def objects() -> Iterator[tuple[str, Any]]:
     """Yield the example objects whose kind is in `CRDS`."""
     for top in ("argocd", "flux"):
-        for path in sorted((REPOSITORY / "examples" / top).rglob("*.yaml")):
+        for path in sorted((REPOSITORY / "examples/cluster" / top).rglob("*.yaml")):
             for value in yaml.safe_load_all(path.read_text()):
                 if (value["apiVersion"], value["kind"]) in CRDS:
                     yield f"{path.relative_to(REPOSITORY)}: {value['kind']}", value

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kagent_apply.server.auth.policy import parse_policy
 from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -16,7 +17,7 @@ from tests.running import run
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/gitops.md")
-_FLUX_EXAMPLE = REPOSITORY / "examples" / "flux"
+_FLUX_EXAMPLE = REPOSITORY / "examples/cluster/flux"
 
 _BLOCKS = {block.path: block.text for block in code_blocks(read_page("docs/guides/gitops.md")) if block.path}
 
@@ -46,12 +47,6 @@ def test_lists_plugin_parameters(root: Path) -> None:
     ]
     listed = re.findall(r"^\| `([a-z-]+)` \|", sections(_PAGE, 3)["Use the plugin"], re.MULTILINE)
     assert sorted(listed) == sorted(parameter["name"] for parameter in announced)
-
-
-@pytest.mark.server
-def test_namespace_directory_builds(root: Path) -> None:
-    (directory,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
-    assert [item["kind"] for item in build(root / directory)] == ["PreparedActorTemplate", "PreparedRevision"]
 
 
 @pytest.mark.server
@@ -92,8 +87,15 @@ def test_output_has_documented_flux_annotations(tmp_path: Path) -> None:
 
 
 @pytest.mark.server
-def test_flux_path_builds(tmp_path: Path) -> None:
-    assert run("init", cwd=tmp_path).status == 0
-    assert run("render", cwd=tmp_path).status == 0
-    path = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]
-    assert [item["kind"] for item in build(tmp_path / path)] == ["PreparedActorTemplate", "PreparedRevision"]
+def test_copy_of_the_cluster_example_is_complete(tmp_path: Path) -> None:
+    copy = shutil.copytree(REPOSITORY / "examples/cluster", tmp_path / "copy")
+    flux = {
+        it["spec"]["path"].removeprefix("./") for it in build(copy / "flux") if "prune" in it.get("spec", {})
+    }
+    argocd = {it["spec"]["source"]["path"] for it in build(copy / "argocd") if it["kind"] == "Application"}
+    assert flux == argocd
+    built = {item["kind"]: item for path in flux for item in build(copy / path)}
+    assert parse_policy("policy.yaml", built["ConfigMap"]["data"]["policy.yaml"].encode()).rules
+    selector = built["PreparedActorTemplate"]["spec"]["workerSelector"]["matchLabels"]
+    assert selector == built["WorkerPool"]["metadata"]["labels"]
+    assert run("check", "--frozen", "--strict", cwd=copy).status == 0

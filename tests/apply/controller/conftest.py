@@ -1,30 +1,30 @@
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 
 import pytest
+import yaml
 
 from tests.api_server import ApiServer
 from tests.apply.controller.cluster import Cluster
+from tests.bases.kustomize import build
 from tests.cluster.definitions import shipped_crds, upstream
 from tests.support import REPOSITORY
 
 
 @pytest.fixture(scope="package")
-def running_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Start an API server, and apply the CRDs and our kustomization with its `cluster` component."""
-    overlay = tmp_path_factory.mktemp("overlay")
-    shutil.copytree(REPOSITORY / "kustomize/apply", overlay / "base")
-    (overlay / "kustomization.yaml").write_text(
-        "namespace: kagent\nresources: [base]\ncomponents: [base/cluster]\n"
-    )
+def running_cluster() -> Iterator[Cluster]:
+    """Start an API server, and apply the CRDs and kagent-apply's objects from `examples/cluster`."""
+    example = REPOSITORY / "examples/cluster"
+    # Substrate 1.0's WorkerPool CRD is not available, and kubectl needs the CRD of every object it is given.
+    service = [it for it in build(example / "platform") if it["metadata"]["name"].startswith("kagent-apply")]
     with ApiServer() as server:
         for definition in (*shipped_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             server.define(definition)
-        assert server.kubectl("create", "namespace", "kagent").status == 0
+        assert server.kubectl("apply", "--filename", str(example / "namespaces.yaml")).status == 0
         server.kubectl("label", "namespace", "kagent", "pod-security.kubernetes.io/warn=restricted")
-        applied = server.kubectl("apply", "--kustomize", str(overlay), "--warnings-as-errors")
+        (path := server.directory / "service.yaml").write_text(yaml.safe_dump_all(service))
+        applied = server.kubectl("apply", "--filename", str(path), "--warnings-as-errors")
         assert applied.status == 0, applied.err
         token = server.kubectl("create", "token", "kagent-apply", "--namespace", "kagent").out.strip()
         yield Cluster(server, server.write_kubeconfig("pod", token))

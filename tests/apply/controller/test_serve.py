@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.server.auth.policy import parse_policy
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
@@ -114,9 +113,6 @@ def test_unusable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     assert "hint: " in error
 
 
-def test_example_for_a_cluster_is_valid(cluster: Cluster) -> None:
-    example = REPOSITORY / "examples/cluster/service"
-    options = ("--server-side", "--force-conflicts", "--dry-run=server")
-    applied = cluster.server.kubectl("apply", *options, "--kustomize", str(example))
-    assert applied.status == 0, applied.err
-    assert parse_policy("policy.yaml", (example / "policy.yaml").read_bytes()).rules
+def test_base_is_rejected_until_it_has_an_image(cluster: Cluster) -> None:
+    base = str(REPOSITORY / "kustomize/apply")
+    assert "image: Required value" in cluster.server.kubectl("create", "--dry-run=server", "-k", base).err

@@ -1,7 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: agent-team
 resources:
+- platform.yaml
 - access.yaml
-- source.yaml
 - agents.yaml

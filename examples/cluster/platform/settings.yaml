@@ -1,4 +1,4 @@
-# Environment variables override the settings of the base.
+# Sets the image. The environment variables override the settings of the base.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -9,6 +9,7 @@ spec:
     spec:
       containers:
       - name: kagent-apply
+        image: registry.example.com/kagent-apply:v0.1.0 # Add the digest that the push printed.
         env:
         - {name: KAGENT_APPLY_REPO, value: "https://git.example.com/agents.git"} # for vendored skills
         - {name: KAGENT_APPLY_NAMESPACES, value: agent-team}

@@ -15,5 +15,3 @@ spec:
     kind: PreparedRevision
   - group: render.kagent.dev
     kind: PreparedActorTemplate
-  - group: ate.dev
-    kind: ActorTemplate

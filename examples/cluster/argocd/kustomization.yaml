@@ -2,5 +2,6 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: argocd
 resources:
-- ../project
-- application.yaml
+- platform.yaml
+- project.yaml
+- agents.yaml # or agents-with-plugin.yaml

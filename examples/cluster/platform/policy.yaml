@@ -1,3 +1,4 @@
+# Anything that no rule grants is denied. The groups come from the tokens of your OIDC issuer.
 apiVersion: apply.kagent.dev/v1alpha1
 kind: AccessPolicy
 spec:

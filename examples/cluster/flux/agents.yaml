@@ -2,18 +2,19 @@ apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:
   name: agents
+  namespace: agent-team
 spec:
   sourceRef:
     kind: GitRepository
     name: agents
-  path: ./rendered
+    namespace: flux-system
+  path: ./agents/rendered
   interval: 10m
   retryInterval: 1m
   timeout: 10m
   prune: true
   serviceAccountName: agents
   dependsOn:
-  # The Kustomization that installs kagent-apply and its CRDs.
   - name: kagent-apply
     namespace: flux-system
   # Wait until kagent-apply can create each agent.
@@ -23,5 +24,3 @@ spec:
     kind: PreparedRevision
     failed: has(status.conditions) && status.conditions.exists(c, c.type == 'Stalled' && c.status == 'True')
     current: has(status.conditions) && status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
-  # Prompts may contain `${NAME}`. Those objects are annotated with
-  # `kustomize.toolkit.fluxcd.io/substitute: disabled`, so adding `postBuild` does not change them.

@@ -4,12 +4,14 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: agents
+  namespace: agent-team
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: agents
+  namespace: agent-team
 rules:
 - apiGroups: [render.kagent.dev]
   resources: [preparedrevisions, preparedactortemplates]
@@ -19,6 +21,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: agents
+  namespace: agent-team
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -26,3 +29,4 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: agents
+  namespace: agent-team

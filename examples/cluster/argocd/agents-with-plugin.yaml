@@ -1,17 +1,21 @@
-# Applies the committed manifests. They form a kustomization, so Argo CD needs no plugin.
+# Verifies that the rendered files match their sources, then applies them.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
   name: agents
-  annotations:
-    # Relative to `path`. Argo CD skips commits that do not change this directory.
-    argocd.argoproj.io/manifest-generate-paths: .
 spec:
   project: agents
   source:
     repoURL: https://git.example.com/agents.git
     targetRevision: main
-    path: rendered
+    # The directory that contains `kagent-render.yaml`, not the output directory.
+    path: agents
+    plugin:
+      name: kagent-render
+      parameters:
+      # Treat warnings as errors. Agents with skills or sub-agents then need a capability record.
+      - name: strict
+        string: "true"
   destination:
     server: https://kubernetes.default.svc
     namespace: agent-team
@@ -19,7 +23,6 @@ spec:
     automated:
       prune: true
       selfHeal: true
-      # Do not delete everything if a commit contains no objects.
       allowEmpty: false
     syncOptions:
     - ApplyOutOfSyncOnly=true

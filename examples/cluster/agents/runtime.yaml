@@ -1,0 +1,15 @@
+apiVersion: api.kagent.dev/v1alpha3
+kind: Harness
+metadata:
+  namespace: agent-team
+  name: runtime
+spec:
+  kagent: {}
+  substrate:
+    workerPoolRef:
+      name: shared-pool # ../platform/worker-pool.yaml
+    snapshotPolicy:
+      location: s3://example-snapshots/agent-team
+  workload:
+    # A placeholder. Set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
+    image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef

@@ -1,0 +1,12 @@
+# Apply these by hand, so that pruning can never delete them and their Secrets.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: kagent
+  labels:
+    ate.dev/api-access: "true" # Substrate's NetworkPolicy admits only namespaces with this label.
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: agent-team
