@@ -22,6 +22,7 @@ COMMANDS: Final = {
     },
     "Run a server": {
         "serve": "Serve the agents in Git or in a cluster",
+        "doctor": "Check everything that `serve` needs",
         "revisions": "List agents and their revisions",
     },
     "Manage instances": {
@@ -53,6 +54,7 @@ COMMANDS: Final = {
 _LOCATIONS: Final = {
     "conformance": "conformance.command:command",
     "test": "testing.command:command",
+    "doctor": "serve:doctor",
     "create": "instances:create",
     "chat": "conversations:chat",
     "send": "conversations:send",
@@ -73,11 +75,12 @@ _LOCATIONS: Final = {
 }
 
 # These commands are not clients of a separate server, so their work ends when they exit.
-_LOCAL_COMMANDS: Final = ("run", "tools", "test", "serve", "conformance")
+_LOCAL_COMMANDS: Final = ("run", "tools", "test", "serve", "doctor", "conformance")
 
 _EXTRA_PACKAGES: Final = (
     "a2a",
     "alembic",
+    "cryptography",
     "google.rpc",
     "grpc",
     "grpc_health",

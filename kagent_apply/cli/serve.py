@@ -1,4 +1,4 @@
-"""The `serve` command: load settings, set up logging and signals, and run the server."""
+"""The `serve` command, which sets up logging and signals and runs the server, and `doctor`."""
 
 from __future__ import annotations
 
@@ -14,15 +14,24 @@ import click
 
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
-from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
+from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
-from kagent_render.common.console import Command, Decorator, ExitCode, Option, add_options, print_error
+from kagent_render.common.console import (
+    Command,
+    Decorator,
+    ExitCode,
+    Option,
+    add_options,
+    use_color,
+)
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.diagnostics.text import printable
 
 _MAX_CONFIG_BYTES: Final = 1 << 20
 
 _LOGGER: Final = logging.getLogger(__name__)
+
+_MARKS: Final = {"ok": ("✓", "green"), "failed": ("✗", "red"), "skipped": ("?", "yellow")}
 
 _CLUSTER_MODES: Final = {
     "all": "writing status and deleting unused ActorTemplates",
@@ -62,17 +71,32 @@ def command(config: Path | None, **flags: Any) -> None:
     SIGTERM and SIGINT finish running requests and exit. SIGHUP polls for changes, reloads tokens, keys,
     policy and Secrets, and reopens the audit log.
     """
-    try:
-        with capture_signals() as signals:
-            drained = _run(_load_settings(config, flags), signals)
-    except SettingsError as error:
-        for problem in error.problems:
-            print_error(problem.message, problem.hint)
-        raise click.exceptions.Exit(ExitCode.USAGE) from None
+    with capture_signals() as signals:
+        drained = _run(_load_settings(config, flags), signals)
     if not drained:
         # Everything is closed, but a normal exit would wait for the threads of unfinished requests.
         sys.stderr.flush()
         os._exit(ExitCode.CLEAN)
+
+
+@click.command(cls=Command)
+@setting_options(hidden=True)
+def doctor(config: Path | None, **flags: Any) -> None:
+    """Check everything that `serve` needs, and say how to fix each failure.
+
+    Pass the same options as to `serve`. Nothing is changed. The exit code is 1 if a check fails.
+    """
+    from kagent_apply.server.doctor import run_checks
+
+    settings, failed = _load_settings(config, flags), False
+    for name, finding in run_checks(settings, state_directory(settings, os.environ, Path.home(), Path.cwd())):
+        mark, color = _MARKS[finding.outcome]
+        line = f"{click.style(mark, color)} {name}: {printable(finding.message)}"
+        click.echo(line, color=use_color("auto", sys.stdout))
+        if finding.hint:
+            click.echo(f"  hint: {printable(finding.hint)}")
+        failed |= finding.outcome == "failed"
+    raise click.exceptions.Exit(ExitCode.FINDINGS if failed else ExitCode.CLEAN)
 
 
 def _run(settings: Settings, signals: SignalQueue) -> bool:

@@ -15,6 +15,7 @@ from kubernetes import client, config
 from kagent_apply.errors import ApplyError
 
 FIELD_MANAGER: Final = "kagent-apply"
+RBAC_HINT: Final = "grant the permissions in `kustomize/apply/cluster`"
 
 _TIMEOUTS: Final = (10.0, 30.0)
 """Seconds to connect, and to wait for data."""
@@ -91,6 +92,20 @@ class Kubernetes:
         delete = partial(self._api.delete_namespaced_custom_object, *_address(resource, value))
         _call("delete", resource, delete, body=client.V1DeleteOptions(preconditions=conditions))
 
+    def may(self, verb: str, resource: Resource, subresource: str = "") -> bool:
+        """Return whether RBAC allows an action in every namespace of this client. Nothing is stored."""
+        action = {
+            "verb": verb,
+            "group": resource.group,
+            "resource": resource.plural,
+            "subresource": subresource,
+        }
+        review = client.AuthorizationV1Api(self._api.api_client).create_self_subject_access_review
+        bodies = (
+            {"spec": {"resourceAttributes": {**action, "namespace": it}}} for it in self._namespaces or [""]
+        )
+        return all(_call(verb, resource, partial(review, body))["status"]["allowed"] for body in bodies)
+
     def _list(self, resource: Resource, version: str) -> Iterator[Object]:
         in_namespace, group, plural = self._api.list_namespaced_custom_object, resource.group, resource.plural
         requests = [partial(in_namespace, group, version, name, plural) for name in self._namespaces]
@@ -116,7 +131,7 @@ def _call(verb: str, resource: Resource, request: Callable[..., Any], **options:
     except Exception as error:  # A kubeconfig's token refresh hook can raise any exception.
         if status := getattr(error, "status", 0):
             is_denied = status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
-            hint = "grant the permissions in `kustomize/apply/cluster`" if is_denied else None
+            hint = RBAC_HINT if is_denied else None
             raise KubernetesError(f"cannot {verb} `{resource}`: HTTP {status}", hint, status) from None
         raise KubernetesError(f"cannot reach the API server: `{type(error).__name__}`") from None
     return response

@@ -118,7 +118,7 @@ def open_components(
         ConfigError: A component could not be opened.
     """
     with ExitStack() as stack:
-        with _convert_startup_errors():
+        with convert_startup_errors():
             components = _build_components(settings, directory, preview, stack)
         yield components
 
@@ -141,12 +141,12 @@ def _build_components(
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    overrides = preview.overrides if preview else RunOverrides(settings.model, settings.base_url, os.environ)
+    overrides = preview.overrides if preview else model_overrides(settings)
     driver = open_actor_driver(
         settings, directory / "substrate", instrument, tools_url=tools.url, overrides=overrides
     )
     stack.callback(driver.close)
-    drivers = partial(_driver_for_target, settings, trace_methods(driver, "step", tracer))
+    drivers = partial(driver_for_target, settings, trace_methods(driver, "step", tracer))
 
     index, controller = _open_index(settings, directory, store, driver, drivers, reporter)
     if preview is not None:
@@ -260,7 +260,7 @@ def _drain(operations: Operations, workers: list[_Worker], timeout: float) -> bo
 
 
 @contextmanager
-def _convert_startup_errors() -> Iterator[None]:
+def convert_startup_errors() -> Iterator[None]:
     """Convert expected startup failures to `ConfigError`. Any other exception is a bug and propagates."""
     try:
         yield
@@ -288,6 +288,11 @@ def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcReco
     reporter.on_rpc(record.method, record.status, record.seconds, record.incident, record.cause)
 
 
+def model_overrides(settings: Settings) -> Overrides:
+    """Return the callback that gives local agents `--model`, `--base-url` and the environment's API keys."""
+    return RunOverrides(settings.model, settings.base_url, os.environ)
+
+
 def open_actor_driver(
     settings: Settings,
     directory: Path,
@@ -303,16 +308,25 @@ def open_actor_driver(
     if settings.embedded:
         secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
         return open_local_driver(settings, directory, LocalOptions(secrets, tools_url, overrides))
-    tls = None
-    if settings.substrate_plaintext:
-        transport = GrpcTransport(settings.substrate, insecure=True, headers=outgoing_headers)
-    else:
-        tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
-        transport = GrpcTransport(
-            settings.substrate, tls, token_file=settings.substrate_token, headers=outgoing_headers
-        )
-    router = Route(f"dns:///{settings.substrate_router}", tls) if settings.substrate_router else None
-    return open_driver(settings.target, instrument(transport), router)
+    transport = GrpcTransport(
+        settings.substrate,
+        _substrate_tls(settings),
+        insecure=settings.substrate_plaintext,
+        token_file=settings.substrate_token,
+        headers=outgoing_headers,
+    )
+    return open_driver(settings.target, instrument(transport), router_route(settings))
+
+
+def router_route(settings: Settings) -> Route | None:
+    """Return how to connect to Substrate's router, or None if it is not configured."""
+    address = settings.substrate_router
+    return Route(f"dns:///{address}", _substrate_tls(settings)) if address else None
+
+
+def _substrate_tls(settings: Settings) -> ClientTLS | None:
+    tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
+    return None if settings.substrate_plaintext else tls
 
 
 def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
@@ -327,7 +341,7 @@ def open_driver(target: str, transport: Transport, router: Route | None = None) 
     )
 
 
-def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:
+def driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:
     """Return `driver` if it can run a revision that was rendered for the Substrate API `target`.
 
     Otherwise raise `DriverRejectedError`. The local backend can run revisions for any target.
@@ -348,6 +362,18 @@ class _TemplatePreparer:
         return self.drivers(revision.target).prepare(revision, timeout)
 
 
+def open_commit_reader(settings: Settings, directory: Path) -> CommitReader:
+    """Open the revisions in Git. A remote repository is cloned into the state directory `directory`."""
+    repository = open_repository(settings.repo, settings.ref, directory / "clones")
+    return CommitReader(repository, load_skills=not settings.echo, root=settings.project_root)
+
+
+def open_skills(settings: Settings, directory: Path) -> RepositorySkills | None:
+    """Open the vendored skills for `--cluster`, as `open_commit_reader` does. Echo agents need none."""
+    repository = open_repository(settings.repo, settings.ref, directory / "clones")
+    return None if settings.echo else RepositorySkills(repository, settings.project_root)
+
+
 def _open_index(
     settings: Settings,
     directory: Path,
@@ -357,17 +383,15 @@ def _open_index(
     reporter: EventReporter,
 ) -> tuple[RevisionIndex, Controller | None]:
     """Create the index of the revisions in Git or, with `--cluster`, the controller and its index."""
-    repository = open_repository(settings.repo, settings.ref, directory / "clones")
     if not settings.cluster:
-        reader = CommitReader(repository, load_skills=not settings.echo, root=settings.project_root)
-        cache = RevisionCache(directory / "served")
+        reader, cache = open_commit_reader(settings, directory), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
     from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
 
     controller = Controller(
         settings,
         RevisionCache(directory / "applied"),
-        None if settings.echo else RepositorySkills(repository, settings.project_root),
+        open_skills(settings, directory),
         store,
         drivers,
         driver if isinstance(driver, v1.V1Driver) else None,

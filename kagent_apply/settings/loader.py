@@ -37,6 +37,9 @@ class SettingProblem:
     message: str
     hint: str
 
+    def __str__(self) -> str:
+        return self.message
+
 
 class SettingsError(ConfigError):
     """The settings are invalid. `problems` lists every error found."""

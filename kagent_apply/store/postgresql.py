@@ -91,19 +91,26 @@ def parse_url(url: str) -> URL:
 
 def open_postgresql(url: URL) -> PostgreSQLDatabase:
     """Connect to the database and run pending migrations. Raise StoreOpenError on failure."""
+    run_migrations(url, commit=True)
+    engine = _engine(url, _RESPONSE_TIMEOUT)
+    return PostgreSQLDatabase(engine, engine.execution_options(isolation_level="AUTOCOMMIT"))
+
+
+def run_migrations(url: URL, *, commit: bool) -> None:
+    """Run pending migrations, and roll them back unless `commit` is set. Raise StoreOpenError on failure."""
     migrating = _engine(url, _MIGRATION_RESPONSE_TIMEOUT)
     try:
-        with migrating.begin() as connection:
+        with migrating.connect() as connection:
             _migrate_under_lock(connection)
+            if commit:
+                connection.commit()
     except SQLAlchemyError as error:
         raise StoreOpenError(
             f"cannot open the store: the PostgreSQL server {_describe_error(error)}",
-            "check that the server is running, and check the host, port, database, user and password",
+            "check the server, the URL in `--store`, and that its user may create tables",
         ) from None
     finally:
         migrating.dispose()
-    engine = _engine(url, _RESPONSE_TIMEOUT)
-    return PostgreSQLDatabase(engine, engine.execution_options(isolation_level="AUTOCOMMIT"))
 
 
 def _engine(url: URL, response_timeout: float) -> Engine:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -49,6 +51,19 @@ def open_store(url: str) -> SqlStore:
 
         return SqlStore(open_postgresql(parse_url(url)))
     raise StoreOpenError("the store URL has an unsupported scheme", _URL_HINT)
+
+
+def check_store(url: str, scratch: Path) -> None:
+    """Raise what `open_store` would, but change nothing. A SQLite file is copied into `scratch`."""
+    if url.startswith(_POSTGRESQL):
+        from kagent_apply.store.postgresql import parse_url, run_migrations
+
+        run_migrations(parse_url(url), commit=False)
+        return
+    for suffix in ("", "-wal"):
+        with suppress(FileNotFoundError):
+            shutil.copyfile(f"{_sqlite_path(url)}{suffix}", scratch / f"store{suffix}")
+    open_store(f"{_SQLITE}{scratch}/store").close()
 
 
 def _sqlite_path(url: str) -> Path:

@@ -54,11 +54,12 @@ def report_error(error: Exception) -> int | None:
 
     An error is meant for users if it has an `exit_code` attribute, or if its type is `RenderError`
     itself and not a subclass. Other exceptions are not printed, because their messages may quote
-    credentials from the input.
+    credentials from the input. If an error has `problems`, they are printed instead.
     """
     exit_code = ExitCode.USAGE if type(error) is RenderError else getattr(error, "exit_code", None)
     if exit_code is not None:
-        print_error(str(error), getattr(error, "hint", None))
+        for problem in getattr(error, "problems", [error]):
+            print_error(str(problem), getattr(problem, "hint", None))
     return exit_code
 
 

@@ -18,7 +18,7 @@ from kagent_apply.server.auth.authn import (
 )
 from kagent_apply.server.auth.files import WatchedFile
 from kagent_apply.server.auth.limits import RequestLimiter
-from kagent_apply.server.auth.model import Authenticator, Authorizer, Clock, Issuer, Warn
+from kagent_apply.server.auth.model import Authenticator, Authorizer, Clock, Warn
 from kagent_apply.server.auth.policy import PolicyFile, default_policy, parse_policy
 from kagent_apply.settings.model import Settings
 
@@ -78,15 +78,7 @@ def _open_methods(
     if settings.oidc_issuer:
         from kagent_apply.server.auth.oidc import open_issuer  # PyJWT takes 0.1 seconds to import.
 
-        issuer = Issuer(
-            settings.oidc_issuer,
-            settings.oidc_audiences,
-            jwks_file=str(settings.oidc_jwks or ""),
-            ca_file=str(settings.oidc_ca or ""),
-            groups_claim=settings.oidc_groups_claim,
-            prefix=settings.oidc_prefix,
-        )
-        method = open_issuer(issuer, warn, clock)
+        method = open_issuer(settings, warn, clock)
         reloads.append(method.reload)
         yield method
     if settings.client_cert_identity:

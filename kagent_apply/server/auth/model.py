@@ -65,26 +65,6 @@ class Caller:
     method: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Issuer:
-    """An OpenID Connect provider whose tokens the server accepts.
-
-    Attributes:
-        url: The required `iss` claim.
-        audiences: The accepted `aud` values.
-        jwks_file: A file with the signing keys. If it is empty, they are found by OIDC discovery.
-        ca_file: A CA bundle that replaces the system trust store.
-        prefix: Added before user and group names, such as `corp:`, to tell them from other callers' names.
-    """
-
-    url: str
-    audiences: tuple[str, ...]
-    jwks_file: str = ""
-    ca_file: str = ""
-    groups_claim: str = ""
-    prefix: str = ""
-
-
 class AuthenticationError(ApplyError):
     """The caller could not be identified. The message never contains credentials."""
 

@@ -20,11 +20,11 @@ from kagent_apply.server.auth.model import (
     Caller,
     Clock,
     Credentials,
-    Issuer,
     Warn,
     is_valid_name,
 )
 from kagent_apply.settings.loopback import is_loopback_host
+from kagent_apply.settings.model import Settings
 from kagent_render.common.net import create_tls_context
 
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
@@ -63,7 +63,7 @@ class OidcAuth:
         reload: Reads or fetches the keys again.
     """
 
-    issuer: Issuer
+    settings: Settings
     find_key: Callable[[str | None], jwt.PyJWK | None]
     reload: Callable[[], None]
     name: str = "oidc"
@@ -77,7 +77,7 @@ class OidcAuth:
             unverified = jwt.decode_complete(token, options={"verify_signature": False})
         except _INVALID_DATA:
             return None
-        if unverified["payload"].get("iss") != self.issuer.url:
+        if unverified["payload"].get("iss") != self.settings.oidc_issuer:
             return None
         header = unverified["header"]
         is_supported = str(header.get("typ", "jwt")).lower() in _TOKEN_TYPES
@@ -90,8 +90,8 @@ class OidcAuth:
                 token,
                 key,
                 algorithms=ALGORITHMS,
-                audience=self.issuer.audiences,
-                issuer=self.issuer.url,
+                audience=self.settings.oidc_audiences,
+                issuer=self.settings.oidc_issuer,
                 leeway=CLOCK_SKEW_SECONDS,
                 options={"require": ["exp", "sub"], "enforce_minimum_key_length": True},
             )
@@ -99,32 +99,33 @@ class OidcAuth:
             return EXPIRED_TOKEN
         except _INVALID_DATA:
             return INVALID_TOKEN
-        groups = claims.get(self.issuer.groups_claim, []) if self.issuer.groups_claim else []
+        claim, prefix = self.settings.oidc_groups_claim, self.settings.oidc_prefix
+        groups = claims.get(claim, []) if claim else []
         names = [claims["sub"], *(groups if isinstance(groups, list) else [groups])]
-        if not all(is_valid_name(name) and is_valid_name(self.issuer.prefix + name) for name in names):
+        if not all(is_valid_name(name) and is_valid_name(prefix + name) for name in names):
             return INVALID_TOKEN
-        subject, *groups = (self.issuer.prefix + name for name in names)
+        subject, *groups = (prefix + name for name in names)
         return Caller(subject, tuple(groups), self.name)
 
 
-def open_issuer(issuer: Issuer, warn: Warn, clock: Clock) -> OidcAuth:
+def open_issuer(settings: Settings, warn: Warn, clock: Clock) -> OidcAuth:
     """Return the authenticator for an issuer. Unless its keys are in a file, fetch them in the background.
 
     Raises:
         AccessConfigError: A setting, the JWKS file or the CA bundle is invalid.
     """
-    if not _is_safe_url(issuer.url):
+    if not _is_safe_url(settings.oidc_issuer):
         raise AccessConfigError("`--oidc-issuer` is not an HTTPS URL", "use the `iss` claim of your tokens")
-    if not issuer.audiences or not all(issuer.audiences):
+    if not settings.oidc_audiences or not all(settings.oidc_audiences):
         raise AccessConfigError("`--oidc-audiences` is empty", "list the `aud` values of your tokens")
-    if not is_valid_name(f"{issuer.prefix}a"):
+    if not is_valid_name(f"{settings.oidc_prefix}a"):
         raise AccessConfigError("`--oidc-prefix` cannot begin a name", "use a prefix such as `corp:`")
-    if issuer.jwks_file:
-        file = WatchedFile(issuer.jwks_file, _read_key_file, warn, clock, private=False)
-        return OidcAuth(issuer, lambda key_id: _select_key(file.current(), key_id), file.reload)
-    keys = _PublishedKeys(issuer, warn, clock)
+    if settings.oidc_jwks:
+        file = WatchedFile(str(settings.oidc_jwks), _read_key_file, warn, clock, private=False)
+        return OidcAuth(settings, lambda key_id: _select_key(file.current(), key_id), file.reload)
+    keys = _PublishedKeys(settings, warn, clock)
     keys.refresh_in_background()
-    return OidcAuth(issuer, keys.find, keys.refresh_in_background)
+    return OidcAuth(settings, keys.find, keys.refresh_in_background)
 
 
 class _PublishedKeys:
@@ -134,13 +135,13 @@ class _PublishedKeys:
     request wait for an issuer that is down.
     """
 
-    def __init__(self, issuer: Issuer, warn: Warn, clock: Clock) -> None:
+    def __init__(self, settings: Settings, warn: Warn, clock: Clock) -> None:
         try:
-            self._tls = create_tls_context(issuer.ca_file)
+            self._tls = create_tls_context(str(settings.oidc_ca or ""))
         except (OSError, ValueError):
             message, hint = "cannot read a certificate from the file", "use a CA bundle in PEM format"
-            raise InvalidFileError(FileProblem(issuer.ca_file, 1, message, hint)) from None
-        self._url, self._warn, self._clock = issuer.url, warn, clock
+            raise InvalidFileError(FileProblem(str(settings.oidc_ca), 1, message, hint)) from None
+        self._url, self._warn, self._clock = settings.oidc_issuer, warn, clock
         self._fetching = threading.Lock()
         self._keys: Keys = ()
         self._fetched_at = self._attempted_at = -math.inf
@@ -185,7 +186,7 @@ class _PublishedKeys:
             self._keys = _parse_keys(self._download(self._discover()))
         except (OSError, *_INVALID_DATA) as error:
             if (problem := str(error.__cause__ or error)) != self._problem:
-                self._warn(f"cannot fetch OIDC signing keys; using cached keys: {problem}")
+                self._warn(f"cannot fetch OIDC signing keys: {problem}")
             self._problem = problem
         else:
             self._fetched_at, self._problem = self._clock(), ""

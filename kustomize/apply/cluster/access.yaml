@@ -18,6 +18,10 @@ rules:
 - apiGroups: [ate.dev]
   resources: [actortemplates]
   verbs: [list, delete]
+# Only for `kagent-apply doctor`.
+- apiGroups: [ate.dev]
+  resources: [workerpools]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -19,8 +19,9 @@ import trustme
 
 from kagent_apply.server.auth import oidc
 from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
-from kagent_apply.server.auth.model import AuthenticationUnavailableError, Caller, Credentials, Issuer
+from kagent_apply.server.auth.model import AuthenticationUnavailableError, Caller, Credentials
 from kagent_apply.server.auth.oidc import MAX_KEY_AGE_SECONDS, REFRESH_SECONDS, open_issuer
+from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import (
     AUDIENCE,
@@ -54,7 +55,9 @@ def identify(tmp_path: Path) -> Identify:
 
     def check(token: str | None, *keys: Any, **settings: str) -> Result:
         path = replace_file(tmp_path / "keys", key_set(*(keys or (jwk("RS256"), jwk("ES256", "e")))).decode())
-        issuer = Issuer(ISSUER, (AUDIENCE, "other"), str(path), **settings)
+        issuer = Settings(oidc_issuer=ISSUER, oidc_audiences=(AUDIENCE, "other"), oidc_jwks=path).model_copy(
+            update={f"oidc_{name}": value for name, value in settings.items()}
+        )
         return open_issuer(issuer, WarningLog(), FakeClock()).identify(Credentials(token))
 
     return check
@@ -184,7 +187,11 @@ class Provider:
             request.reply(status=406)
 
     def identify(self, **signing: Any) -> Result:
-        issuer = Issuer(self.url, (AUDIENCE,), ca_file=self.ca_file)
+        issuer = Settings(
+            oidc_issuer=self.url,
+            oidc_audiences=(AUDIENCE,),
+            oidc_ca=Path(self.ca_file) if self.ca_file else None,
+        )
         if self._method is None:
             threads = set(threading.enumerate())
             self._method = open_issuer(issuer, self.warnings, self.clock)

@@ -1,0 +1,263 @@
+"""Check what `serve` needs, with the code that it starts with, but without changing anything."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import astuple, dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final, Literal
+
+from cryptography import x509
+
+from kagent_apply.backends.substrate import v1alpha1
+from kagent_apply.backends.substrate.driver import RevisionCheck, Route
+from kagent_apply.backends.substrate.transport import open_async_channel
+from kagent_apply.controller import client as kubernetes
+from kagent_apply.controller.applied import ClusterSource
+from kagent_apply.errors import ApplyError, ConfigError
+from kagent_apply.loop import run_on_loop
+from kagent_apply.model.errors import DriverError
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.reader import CommitSnapshot, RevisionSource
+from kagent_apply.server import components
+from kagent_apply.server.auth.access import open_access_control
+from kagent_apply.server.auth.audit import open_audit_file
+from kagent_apply.server.auth.model import AuthenticationUnavailableError
+from kagent_apply.server.auth.oidc import open_issuer
+from kagent_apply.server.tls import ServerTls
+from kagent_apply.settings.model import Settings, store_url
+from kagent_apply.store.sql import check_store
+from kagent_render.common.diagnostics.model import AgentNames, PairRef
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.sources.git.errors import RefError
+
+_TIMEOUT_SECONDS: Final = 5.0
+_MIN_FREE_BYTES: Final = 1 << 20
+_PLACEHOLDER_IMAGE: Final = re.compile(r"[\w./:-]+@sha256:0{64}")
+_WORKER_POOLS: Final = kubernetes.Resource("ate.dev", "workerpools", ("v1", "v1alpha1"))
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One result of a check. `hint` says how to fix a failure, or how to make a skipped check possible."""
+
+    outcome: Literal["ok", "failed", "skipped"]
+    message: str
+    hint: str | None = None
+
+
+Findings = Iterator[Finding]
+
+
+def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Finding]]:
+    """Yield the findings of each check that applies to `settings`, with the name of the check.
+
+    `directory` is the server's state directory. Whatever a check must write goes to a temporary one.
+    """
+    with tempfile.TemporaryDirectory() as scratch:
+        doctor = _Doctor(settings, directory, Path(scratch))
+        for name, applies, check in (
+            ("state", True, doctor.check_state),
+            ("store", True, doctor.check_store),
+            ("certificates", True, doctor.check_certificates),
+            ("access", True, doctor.check_access),
+            ("issuer", settings.oidc_issuer, doctor.check_issuer),
+            ("RBAC", settings.cluster, doctor.check_permissions),
+            ("agents", True, doctor.check_agents),
+            ("backend", True, doctor.check_backend),
+            ("router", not settings.embedded and settings.target != v1alpha1.TARGET, doctor.check_router),
+            ("worker pools", not settings.embedded, doctor.check_worker_pools),
+            ("images", not settings.embedded, doctor.check_images),
+        ):
+            try:
+                with components.convert_startup_errors():
+                    yield from ((name, finding) for finding in (check() if applies else ()))
+            except ConfigError as error:
+                for problem in getattr(error, "problems", [error]):
+                    yield name, Finding("failed", problem.message, problem.hint)
+
+
+class _Doctor:
+    """The checks. Each yields findings or raises a startup error. Later ones use what `check_agents` read."""
+
+    def __init__(self, settings: Settings, directory: Path, scratch: Path) -> None:
+        self._settings, self._directory, self._scratch = settings, directory, scratch
+        self._revisions: dict[str, PreparedRevision] = {}
+
+    def check_state(self) -> Findings:
+        _require_writable(self._directory, "--state")
+        yield Finding("ok", f"`{self._directory}` is writable")
+
+    def check_store(self) -> Findings:
+        url = store_url(self._settings, self._directory)
+        if url.startswith("sqlite:"):
+            _require_writable(Path(url.removeprefix("sqlite:///")), "--store")
+        check_store(url, self._scratch)
+        yield Finding("ok", "it can be opened and migrated")
+
+    def check_certificates(self) -> Findings:
+        if tls := ServerTls.from_settings(self._settings):
+            tls.ssl_context()
+        for path in filter(None, (self._settings.tls_cert, self._settings.substrate_cert)):
+            try:
+                expiry = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+            except ValueError:
+                raise ConfigError(f"`{path}` has no certificate", "use a PEM file") from None
+            if expiry < datetime.now(UTC):
+                yield Finding("failed", f"`{path}` expired on {expiry:%Y-%m-%d}", "renew the certificate")
+            else:
+                yield Finding("ok", f"`{path}` is valid until {expiry:%Y-%m-%d}")
+
+    def check_access(self) -> Findings:
+        settings = self._settings
+        open_access_control(settings.model_copy(update={"audit": None, "oidc_issuer": ""}), lambda _: None)
+        if settings.audit and settings.audit.exists():
+            os.close(open_audit_file(str(settings.audit)))
+        elif settings.audit:
+            _require_writable(settings.audit, "--audit")
+        callers = "callers must authenticate" if settings.authenticated else "only local callers are accepted"
+        yield Finding("ok", callers)
+
+    def check_issuer(self) -> Findings:
+        warnings = ["the issuer did not answer"]
+        try:
+            open_issuer(self._settings, warnings.append, time.monotonic).find_key(None)
+        except AuthenticationUnavailableError:
+            hint = "check `--oidc-issuer` and `--oidc-ca`, or pass its keys with `--oidc-jwks`"
+            raise ConfigError(warnings[-1], hint) from None
+        yield Finding("ok", "its signing keys are available")
+
+    def check_permissions(self) -> Findings:
+        api, writes = self._open_cluster(self._settings.namespaces), self._settings.cluster_writes
+        lists = kubernetes.REVISIONS, kubernetes.PREPARED_TEMPLATES, kubernetes.ACTOR_TEMPLATES
+        needed = [("list", it, "") for it in lists]
+        if writes != "nothing":
+            needed.append(("list", kubernetes.HARNESSES, ""))
+            needed += [("patch", it, "status") for it in (kubernetes.REVISIONS, kubernetes.HARNESSES)]
+        if writes == "all":
+            needed.append(("delete", kubernetes.ACTOR_TEMPLATES, ""))
+        denied = [
+            f"{verb} `{it}{part and '/'}{part}`" for verb, it, part in needed if not api.may(verb, it, part)
+        ]
+        if denied:
+            raise ConfigError(f"the account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
+        yield Finding("ok", "the account has all permissions")
+
+    def check_agents(self) -> Findings:
+        settings = self._settings
+        source: RevisionSource
+        if settings.cluster:
+            skills = components.open_skills(settings, self._scratch)
+            source = ClusterSource(self._open_cluster(settings.namespaces), skills)
+            hint = "commit the output of `kagent-render render`, and have Argo CD or Flux apply it"
+        else:
+            source = components.open_commit_reader(settings, self._scratch)
+            hint = "commit the output of `kagent-render render`, and check `--repo`, `--ref` and `--root`"
+        try:
+            snapshot = source.poll(CommitSnapshot("", {}))
+        except RefError as error:
+            raise ConfigError(str(error), error.hint or (None if settings.cluster else hint)) from None
+        yield from (Finding("failed", problem, hint) for problem in snapshot.listing_problems)
+        for name, entry in zip(_format_names(list(snapshot.pairs)), snapshot.pairs.values(), strict=True):
+            if entry.problem:
+                yield Finding("failed", f"`{name}`: {entry.problem}")
+            if entry.candidate:
+                self._revisions[name] = entry.candidate.revision
+        if not self._revisions:
+            raise ConfigError(f"{source.name} has no agent to serve", hint)
+        yield Finding("ok", f"{source.name} has {plural(len(self._revisions), 'agent')}")
+
+    def check_backend(self) -> Findings:
+        settings = self._settings
+        overrides = components.model_overrides(settings)
+        driver = components.open_actor_driver(
+            settings, self._scratch / "local", lambda it: it, overrides=overrides
+        )
+        with closing(driver):
+            driver.ping(_TIMEOUT_SECONDS)
+            yield Finding(
+                "ok", "local processes" if settings.embedded else f"Substrate serves `{settings.target}`"
+            )
+            for name, revision in self._revisions.items():
+                try:
+                    components.driver_for_target(settings, driver, revision.target)
+                    if isinstance(driver, RevisionCheck):
+                        driver.check(revision)
+                except DriverError as error:
+                    yield Finding("failed", f"`{name}`: {error.message}", error.hint)
+
+    def check_router(self) -> Findings:
+        if (route := components.router_route(self._settings)) is None:
+            raise ConfigError("no message can reach an agent", "set `--substrate-router`")
+        run_on_loop(_connect(route))
+        yield Finding("ok", "it accepts connections")
+
+    def check_worker_pools(self) -> Findings:
+        try:
+            pools = self._open_cluster(()).list(_WORKER_POOLS) or ()
+        except ApplyError as error:  # `serve` itself does not read WorkerPools.
+            yield Finding("skipped", error.message, "set KUBECONFIG to an account that may list WorkerPools")
+            return
+        available = [it["metadata"].get("labels", {}) for it in pools if it["spec"].get("replicas")]
+        selectors = {
+            tuple(_read_selector(member.manifest).items()): name
+            for name, revision in self._revisions.items()
+            for member in revision.members
+        }
+        for selector, name in selectors.items():
+            labels = ",".join(map("=".join, selector))
+            if any(it.items() >= set(selector) for it in available):
+                yield Finding("ok", f"a pool has the labels `{labels}`")
+            else:
+                hint = f"create a WorkerPool with replicas and the labels `{labels}`"
+                yield Finding("failed", f"no pool with workers matches `{name}`", hint)
+
+    def check_images(self) -> Findings:
+        manifests = (member.manifest.decode() for it in self._revisions.values() for member in it.members)
+        placeholders = sorted({image for text in manifests for image in _PLACEHOLDER_IMAGE.findall(text)})
+        for image in placeholders:
+            hint = "set your own image and tag, then run `kagent-render upgrade`"
+            yield Finding("failed", f"the digest of `{image.partition('@')[0]}` is all zeros", hint)
+        if self._revisions and not placeholders:
+            yield Finding("ok", "none has a placeholder digest")
+
+    def _open_cluster(self, namespaces: Sequence[str]) -> kubernetes.Kubernetes:
+        configuration = kubernetes.load_configuration(self._settings.kubeconfig, os.environ)
+        return kubernetes.Kubernetes(configuration, namespaces)
+
+
+def _require_writable(path: Path, flag: str) -> None:
+    """Raise ConfigError unless `path`, or else the directory in which it would be created, is writable."""
+    existing = next(it for it in (path.absolute(), *path.absolute().parents) if it.exists())
+    if not os.access(existing, os.W_OK):
+        raise ConfigError(f"`{existing}` is not writable", f"change its owner, or change `{flag}`")
+    if shutil.disk_usage(existing).free < _MIN_FREE_BYTES:
+        raise ConfigError(f"the disk of `{existing}` is full", f"free some space, or change `{flag}`")
+
+
+async def _connect(route: Route) -> None:
+    async with open_async_channel(route.target, route.tls) as channel:
+        try:
+            await asyncio.wait_for(channel.channel_ready(), _TIMEOUT_SECONDS)
+        except TimeoutError:
+            hint = "check `--substrate-router`, the `--substrate-*` certificates and the NetworkPolicies"
+            raise ConfigError(f"cannot connect to `{route.target}`", hint) from None
+
+
+def _read_selector(manifest: bytes) -> dict[str, str]:
+    document: Any = read_yaml(manifest)[0].value
+    return dict(document["spec"]["workerSelector"]["matchLabels"])
+
+
+def _format_names(agents: Sequence[AgentName]) -> list[str]:
+    references = [PairRef(*astuple(agent)) for agent in agents]
+    return list(map(AgentNames(references).format, references))
