@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -15,6 +16,9 @@ from kagent_runtime.tools import MAX_NAME_LENGTH, AgentTool, legal_name, skill_t
 
 _REJECTED_AT_TOP: Final = ("allOf", "anyOf", "oneOf", "not", "enum", "const", "if", "then", "else")
 """The keywords that OpenAI or Anthropic reject at the top level of an input schema."""
+
+_DIALECT_SPECIFIC: Final = re.compile(r"\\|\(\?")
+"""Escapes and special groups in a `pattern`. Servers based on llama.cpp fail the whole request on many."""
 
 _MAPS_OF_SCHEMAS: Final = ("properties", "patternProperties", "$defs", "definitions")
 _SUBSCHEMAS: Final = ("items", "prefixItems", "allOf", "anyOf", "oneOf")
@@ -89,6 +93,9 @@ def _repair_schema(schema: Any) -> Any:
         return {} if schema is True else schema
     result = {key: value for key, value in schema.items() if value is not None or key in ("const", "default")}
     result.pop("$schema", None)
+    if isinstance(pattern := result.get("pattern"), str) and _DIALECT_SPECIFIC.search(pattern):
+        del result["pattern"]
+        result["description"] = f"{result.get('description', '')} Must match the pattern {pattern}".lstrip()
     for key in result.keys() & _SUBSCHEMAS:
         result[key] = _repair_schema(result[key])
     for key in result.keys() & _MAPS_OF_SCHEMAS:

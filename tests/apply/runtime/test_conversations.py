@@ -260,6 +260,22 @@ def test_any_tool_works_with_any_provider(world: World, tmp_path: Path, api: str
     jsonschema.validate({"labels": {"team": "payments"}, "list": [1]}, labels)
 
 
+def test_pattern_that_local_servers_cannot_compile_becomes_a_description(
+    world: World, tmp_path: Path
+) -> None:
+    patterns = {"escape": r"^\d+$", "lookahead": "^(?!a).+$", "plain": "^[0-9]+$"}
+    properties = {name: {"type": "string", "pattern": it} for name, it in patterns.items()}
+    world.server.tools = {"find": {"inputSchema": {"type": "object", "properties": properties}}}
+    world.provider.script = lambda _: "Done."
+    with world.run(tmp_path, http_tools=[{"name": "prod", "params": {"url": world.server.url}}]) as actor:
+        actor.ask()
+    sent = world.last.tools["find"][1]["properties"]
+    assert {name: it.get("pattern") for name, it in sent.items()} == dict.fromkeys(patterns) | {
+        "plain": "^[0-9]+$"
+    }
+    assert all(patterns[name] in sent[name]["description"] for name in ("escape", "lookahead"))
+
+
 def test_session_lasts_across_turns_and_approvals_but_not_into_a_fork(world: World, tmp_path: Path) -> None:
     with world.run(tmp_path) as actor:
         actor.reply("helper:read:select")
