@@ -22,6 +22,7 @@ ACTOR_HEADER: Final = "ate-target-actor"
 """The gRPC header that names the actor to call, as `ATESPACE/NAME`, when several share one address."""
 TOKEN_HEADER: Final = "x-kagent-member-token"  # noqa: S105
 AFTER_HEADER: Final = "x-kagent-after-event"
+PREVIOUS_HEADER: Final = "x-kagent-previous-task"
 DIGEST_HEADER: Final = "x-kagent-skill-digest"
 
 NUMBER_KEY: Final = "kagent.dev/event"
@@ -224,7 +225,7 @@ class ActorClient:
         self._metadata = tuple(metadata)
 
     def send(
-        self, message: a2a_pb2.Message, token: str = "", after: int = 0
+        self, message: a2a_pb2.Message, token: str = "", after: int = 0, previous: str | None = None
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
         """Start the task `message.task_id` on the actor and stream its events.
 
@@ -233,10 +234,14 @@ class ActorClient:
 
         To answer a waiting task, set `after` to the number of the event that paused it. The call fails with
         NOT_FOUND if the actor has no record of that event.
+
+        `previous` is the ID of the task before this one in the stored history, or empty if there is none.
         """
-        request = a2a_pb2.SendMessageRequest(message=message)
+        headers = {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+        if previous is not None:
+            headers[PREVIOUS_HEADER] = previous
         return self._stream(
-            self._stub.SendStreamingMessage, request, {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+            self._stub.SendStreamingMessage, a2a_pb2.SendMessageRequest(message=message), headers
         )
 
     def subscribe(

@@ -134,9 +134,12 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         if after and after > len((await self._attach(message.task_id, context)).events):
             await abort(context, "NOT_FOUND", "the actor has no record of the question")
         # The turn's task copies the context of this request.
-        trace_context.attach(propagate.extract(dict(context.invocation_metadata())))
+        headers = dict(context.invocation_metadata())
+        trace_context.attach(propagate.extract(headers))
         try:
-            log = await actor.start(message, read_header(context, protocol.TOKEN_HEADER))
+            log = await actor.start(
+                message, headers.get(protocol.TOKEN_HEADER, ""), headers.get(protocol.PREVIOUS_HEADER)
+            )
         except InvalidAnswerError as error:
             await abort(context, "INVALID_ARGUMENT", error.message)
         except OSError as error:

@@ -40,6 +40,11 @@ _INTERRUPTED: Final = Failure(
     "the actor stopped before the task finished",
     "check which tool calls took effect, then send the message again",
 )
+_LAST_TASK: Final = "last-task"
+_AHEAD_OF_HISTORY: Final = (
+    "the agent remembers turns that are missing from the history, probably because the database was restored"
+    " from a backup; start a new conversation if they must not affect its replies"
+)
 
 _logger = logging.getLogger(__name__)
 
@@ -259,11 +264,14 @@ class Actor:
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
 
-    async def start(self, message: a2a_pb2.Message, token: str) -> EventLog:
+    async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
 
         Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
         has given up on the previous one.
+
+        `previous` is the ID of the last task in the gateway's history, or empty if that has none. The user is
+        told if this actor has run a later one.
 
         Raises:
             InvalidAnswerError: The task is waiting, and the message does not answer it.
@@ -280,10 +288,14 @@ class Actor:
             task.status.timestamp.GetCurrentTime()
             fits = message.ByteSize() <= MAX_INPUT_BYTES
             task.history.append(message if fits else a2a_pb2.Message(message_id=message.message_id))
+            is_ahead = self._is_ahead_of(previous)
+            write_durably(self.directory / _LAST_TASK, task.id.encode())
             log = EventLog(self._path(task.id))
             log.append(a2a_pb2.StreamResponse(task=task))
             _logger.debug("task %s started", task.id)
             self._run = _Run(self, log, message, token)
+            if is_ahead:
+                self._run.turn.notify(_AHEAD_OF_HISTORY)
             return log
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
@@ -314,6 +326,12 @@ class Actor:
         # Once this event is on disk, a crash fails the task. An approved call therefore never runs twice.
         log.append(protocol.continuation_event(task, answer))
         self._run = _Run(self, log, answer, token, decisions)
+
+    def _is_ahead_of(self, previous: str | None) -> bool:
+        last = self.directory / _LAST_TASK
+        if previous is None or not last.exists() or last.read_text() == previous:
+            return False
+        return not previous or self._path(previous).exists()  # Otherwise that task never arrived.
 
     def _path(self, task_id: str) -> Path:
         return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"

@@ -252,7 +252,8 @@ class TaskReader:
                 return await self._lost()
         if self._stop:
             return self._stopped()
-        stream = client.send(self._history[-1], await self._issue_token(), self._appender.last - 1)
+        previous = self._previous.id if self._previous else ""
+        stream = client.send(self._history[-1], await self._issue_token(), self._appender.last - 1, previous)
         try:
             return await self._copy(stream, resumed=False)
         except AioRpcError as error:
@@ -335,6 +336,8 @@ class TaskReader:
             status = event.status_update.status
         if status.HasField("message"):
             status.message.role = a2a_pb2.ROLE_AGENT
+        if status.state in {a2a_pb2.TASK_STATE_UNSPECIFIED, a2a_pb2.TASK_STATE_SUBMITTED}:
+            status.state = a2a_pb2.TASK_STATE_WORKING  # Clients have already seen this state.
         status.timestamp.GetCurrentTime()
         return status.state
 

@@ -37,6 +37,7 @@ from kagent_apply.model.errors import (
     DriverError,
     DriverRejectedError,
     DriverUnavailableError,
+    PoolFullError,
     SnapshotUnusableError,
 )
 from kagent_apply.model.instance import (
@@ -66,6 +67,9 @@ DrainTasks = Callable[[str], bool]
 """Asks the open tasks of the instance with this ID to stop, and returns True if there are none."""
 
 _DRAIN_POLL_SECONDS: Final = 0.05
+
+_MAX_POOL_WAIT_SECONDS: Final = 600
+"""How long to wait for workers. After that, a creation fails and a resume leaves the instance suspended."""
 
 _TIMEOUT_FRACTION: Final = 0.8
 """A failed call counts as timed out if it used at least this fraction of its timeout."""
@@ -117,7 +121,7 @@ def suspend(context: StepContext) -> Instance:
         suspended = _call_existing(
             context, member, Phase.SUSPEND, partial(context.driver.suspend, actors[member.path])
         )
-        _require_state(member, suspended, ActorState.SUSPENDED)
+        _require_state(context, member, suspended, ActorState.SUSPENDED)
     return context.finish(MemberProgress.SUSPENDED)
 
 
@@ -391,7 +395,7 @@ def _require_actors(context: StepContext) -> Actors:
     actors: Actors = {}
     for member in context.instance.members:
         actor = _get_actor(context, member)
-        if not (actor and actor.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker)):
+        if not _is_restartable(context, actor):
             actors[member.path] = _require_alive(member, actor)
     return actors
 
@@ -404,7 +408,14 @@ def _call_existing(context: StepContext, member: Member, phase: Phase, call: Cal
         raise _member_failure(member, FailureReason.ACTOR_MISSING) from None
 
 
-def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
+def _is_restartable(context: StepContext, actor: Actor | None) -> bool:
+    """Return whether an actor has crashed, but the driver can restart it when the next message arrives."""
+    return actor is not None and actor.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker)
+
+
+def _require_state(context: StepContext, member: Member, actor: Actor, state: ActorState) -> None:
+    if _is_restartable(context, actor) and context.instance.status.state is not State.CREATING:
+        return  # Failing the instance would end its conversation.
     if _require_alive(member, actor).state is not state:
         message = f"the Actor for {describe_member(member)} is `{actor.state}`, expected `{state}`"
         raise DriverUnavailableError(message, "retry the request")
@@ -490,14 +501,35 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
     def start(path: str) -> Actor:
         call = partial(context.driver.resume, restricted[path])
         running = _call_existing(context, members[path], Phase.RESUME, call)
-        _require_state(members[path], running, ActorState.RUNNING)
+        if running.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker):
+            # A start that is too slow counts as a crash, so one crash does not show that the agent is broken.
+            wake = partial(context.driver.wake, running, context.prepared_member(members[path]))
+            with suppress(DriverRejectedError):
+                _call_existing(context, members[path], Phase.RESUME, wake)
+                running = replace(running, state=ActorState.RUNNING)
+        _require_state(context, members[path], running, ActorState.RUNNING)
         return running
 
     def release(path: str) -> None:
         call = partial(context.driver.suspend, restricted[path])
         _call_existing(context, members[path], Phase.SUSPEND, call)
 
-    start_together(restricted, start, release, context.clock)
+    try:
+        start_together(restricted, start, release, context.clock)
+    except PoolFullError as error:
+        # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
+        if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:
+            raise
+        message = (
+            f"the worker pool had no room for all of the instance's Actors ({len(actors)})"
+            f" for {_MAX_POOL_WAIT_SECONDS // 60} minutes"
+        )
+        if context.instance.status.state is State.CREATING:
+            raise MemberFailedError(Failure(FailureReason.ACTOR_REFUSED, message)) from None
+        _release_workers(context)
+        stopped = LifecycleStatus(State.SUSPENDED, claim=context.instance.status.claim)
+        context.lease.release(stopped, _with_progress(context, MemberProgress.SUSPENDED, {}))
+        raise PoolFullError(message, error.hint) from None
 
 
 def _release_workers(context: StepContext) -> None:

@@ -75,7 +75,7 @@ class FailureReason(StrEnum):
     ACTOR_MISMATCH = "ActorMismatch"
     ACTOR_CRASHED = "ActorCrashed"
     ACTOR_REFUSED = "ActorRefused"
-    """Substrate permanently rejected the request to create or start the Actor."""
+    """Substrate permanently rejected the request to create or start the Actor, or never had room for it."""
     SNAPSHOT_UNUSABLE = "SnapshotUnusable"
     """The snapshot from which a fork's Actor should start is missing or damaged."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import resource
 import socket
+import ssl
 from typing import Any, Final
 
 import uvicorn
@@ -46,13 +47,11 @@ def describe_peer(scope: Scope) -> tuple[str, dict[str, list[bytes]]]:
     """
     host, port = scope["client"] or ("", 0)
     address = f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
-    certificate = scope["state"]["peercert"]
-    if not certificate:
+    tls = scope["state"]["tls"]
+    if not (certificate := tls and tls.getpeercert()):
         return address, {}
-    subject = [attribute for name in certificate.get("subject", ()) for attribute in name]
     return address, {
-        "x509_pem_cert": [b""],
-        "x509_common_name": [value.encode() for key, value in subject if key == "commonName"],
+        "x509_pem_cert": [ssl.DER_cert_to_PEM_cert(tls.getpeercert(binary_form=True)).encode()],
         "peer_uri": [value.encode() for key, value in certificate.get("subjectAltName", ()) if key == "URI"],
     }
 
@@ -131,7 +130,7 @@ class _Protocol(H11Protocol):
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self.app_state = {"peercert": transport.get_extra_info("peercert")}
+        self.app_state = {"tls": transport.get_extra_info("ssl_object")}
         self._start_timer()
         if len(self.connections) > max_connections():
             transport.abort()

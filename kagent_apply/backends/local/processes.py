@@ -47,6 +47,9 @@ GRACE_SECONDS: Final = 5.0
 
 _PROBE_INTERVAL_SECONDS: Final = 0.03
 _PROBE_TIMEOUT_SECONDS: Final = 1.0
+_LIVENESS_SECONDS: Final = 5.0
+_MAX_UNANSWERED_PROBES: Final = 6
+"""A ready process is killed if it ignores this many probes in a row, sent `_LIVENESS_SECONDS` apart."""
 
 _PORTS: Final = range(12_000, 30_000)
 """Below the ephemeral range, so the kernel cannot assign a starting actor's port to another socket."""
@@ -205,8 +208,10 @@ class ProcessRunner:
             self.stop(name, deadline)
             process = self._spawn(name, container)
         while not process.ended.is_set():
-            if process.is_ready or _passes_probe(process.ports.ready, container.ready_path):
+            if not process.is_ready and _probe(process.ports.ready, container.ready_path) == HTTPStatus.OK:
                 process.is_ready = True
+                threading.Thread(target=self._watch, args=(process, container), daemon=True).start()
+            if process.is_ready:
                 return Route(f"127.0.0.1:{process.ports.agent}")
             if process.ready_deadline.remaining() <= 0:
                 process.report_crash(f"the process was not ready within {container.ready_seconds} seconds")
@@ -232,6 +237,15 @@ class ProcessRunner:
             self._is_closed = True
         if self._supervisor:
             self._supervisor.close()
+
+    def _watch(self, process: _Process, container: Container) -> None:
+        """Kill a process that stops responding, so that the next attempt to reach the actor restarts it."""
+        unanswered = 0
+        while not process.ended.wait(_LIVENESS_SECONDS):
+            unanswered = 0 if _probe(process.ports.ready, container.ready_path) else unanswered + 1
+            if unanswered == _MAX_UNANSWERED_PROBES and self._supervisor:
+                process.report_crash("the process stopped answering its readiness probe")
+                self._supervisor.stop(process, grace=0)
 
     def _check_open(self) -> None:
         if self._is_closed:
@@ -266,16 +280,16 @@ class ProcessRunner:
         return process
 
 
-def _passes_probe(port: int, path: str) -> bool:
-    """Return whether `GET path` on a loopback port responds with status 200. An empty path always passes."""
+def _probe(port: int, path: str) -> int | None:
+    """Return the status of `GET path` on a loopback port, or None. An empty path always has status 200."""
     if not path:
-        return True
+        return HTTPStatus.OK
     connection = HTTPConnection("127.0.0.1", port, timeout=_PROBE_TIMEOUT_SECONDS)
     with contextlib.closing(connection), contextlib.suppress(OSError, HTTPException, ValueError):
         connection.request("GET", path)
         with connection.getresponse() as response:
-            return response.status == HTTPStatus.OK
-    return False
+            return response.status
+    return None
 
 
 def find_free_ports(count: int, taken: Collection[int]) -> list[int]:

@@ -10,6 +10,7 @@ import hmac
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Annotated, Final, Literal, Protocol, Self
 
@@ -60,11 +61,11 @@ def read_credentials(
 ) -> Credentials:
     """Extract credentials from a request's gRPC metadata and TLS context.
 
-    The client certificate in `auth_context` is not checked here, because the TLS handshake already verified
-    it.
+    The TLS handshake has verified the client certificate in `auth_context`, but a connection can outlive it.
 
     Raises:
-        UnauthenticatedError: The `authorization` header is repeated or is not a bearer token.
+        UnauthenticatedError: The `authorization` header is repeated or is not a bearer token, or the
+            certificate has expired.
     """
     values = [value for key, value in metadata if key.lower() == "authorization"]
     if len(values) > 1:
@@ -83,25 +84,18 @@ def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertif
     pems = list(auth_context.get("x509_pem_cert", ()))
     if not pems:
         return None
-    # gRPC's own property has only the first common name, up to its first NUL, so read the certificate.
-    names = _read_common_names(pems[0]) if pems[0] else _decode_property(auth_context, "x509_common_name")
-    return PeerCertificate(
-        names[0] if len(names) == 1 else "", tuple(_decode_property(auth_context, "peer_uri"))
-    )
-
-
-def _read_common_names(pem: bytes) -> list[str]:
     from cryptography import x509  # slow to import
 
     try:
-        subject = x509.load_pem_x509_certificate(pem).subject
+        certificate = x509.load_pem_x509_certificate(pems[0])
+        # gRPC's own property has only the first common name, up to its first NUL.
+        names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     except ValueError:
-        return []
-    return [str(name.value) for name in subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
-
-
-def _decode_property(auth_context: Mapping[str, Iterable[bytes]], key: str) -> list[str]:
-    return [value.decode(errors="backslashreplace") for value in auth_context.get(key, ())]
+        return PeerCertificate()
+    if certificate.not_valid_after_utc < datetime.now(UTC):
+        raise UnauthenticatedError("the client certificate has expired", "reconnect with a new certificate")
+    uris = (uri.decode(errors="backslashreplace") for uri in auth_context.get("peer_uri", ()))
+    return PeerCertificate(str(names[0].value) if len(names) == 1 else "", tuple(uris))
 
 
 @dataclass(frozen=True, slots=True)

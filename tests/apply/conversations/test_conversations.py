@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from operator import methodcaller
 from typing import Any
 from unittest.mock import patch
 
@@ -16,8 +17,9 @@ from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.schema import TASK
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
-from kagent_runtime.protocol import Activity, event_number, reply_text
+from kagent_runtime.protocol import NOTICES_KEY, Activity, event_number, reply_text, status_event
 from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete, insert_ready, with_state
@@ -254,6 +256,48 @@ async def test_plain_a2a_agent_can_reply_with_a_message(h: Harness) -> None:
     task = await h.ask("hello")
     assert (outcome(task), reply_text(task), task.context_id) == ("COMPLETED", "hi", h.instance.id)
     assert task.history[0].parts[0].text == "hello"
+
+
+@with_harness
+async def test_task_does_not_return_to_submitted(h: Harness) -> None:
+    class Agent(a2a_pb2_grpc.A2AServiceServicer):
+        async def SendStreamingMessage(self, *_: object) -> AsyncIterator[StreamResponse]:  # noqa: N802
+            yield StreamResponse(task={"status": {"state": a2a_pb2.TASK_STATE_SUBMITTED}})
+            yield status_event("", "", a2a_pb2.TASK_STATE_COMPLETED)
+
+    server = grpc.aio.server()
+    a2a_pb2_grpc.add_A2AServiceServicer_to_server(Agent(), server)  # type: ignore[no-untyped-call]
+    await h.listen(server)
+    events = h.gateway.follow(h.instance, (await h.ask("hello")).id, after=0)
+    assert [outcome(event.task) async for event in events if event.HasField("task")] == ["WORKING"] * 2
+
+
+@with_harness
+async def test_turn_that_a_restored_database_lacks_is_reported_once(h: Harness) -> None:
+    for restored in ("before the first turn", "later"):
+        missing = await h.ask(restored)
+        h.store.database.write(methodcaller("execute", TASK.delete().where(TASK.c.id == missing.id)))
+        assert [NOTICES_KEY in (await h.ask(text)).metadata for text in "ab"] == [True, False]
+
+
+@with_harness
+async def test_message_that_never_arrived_is_not_mistaken_for_a_restore(h: Harness) -> None:
+    await h.ask("first")
+    h.error = DriverRejectedError("rejected", "fix")
+    await h.ask("never arrived")
+    h.error = None
+    assert NOTICES_KEY not in (await h.ask("next")).metadata
+
+
+@with_harness
+async def test_turns_that_an_update_reverted_are_marked_as_lost(h: Harness) -> None:
+    kept = await h.ask("kept")
+    snapshot, lost = h.snapshot(), await h.ask("lost")
+    h.actors[""] = snapshot
+    h.store.database.write(methodcaller("execute", TASK.update().values(revision="earlier")))
+    assert NOTICES_KEY not in (await h.ask("next")).metadata
+    tasks = [await h.gateway.get(h.instance, it.id) for it in (kept, lost)]
+    assert [LOST_KEY in task.metadata for task in tasks] == [False, True]
 
 
 @with_harness

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -25,7 +26,7 @@ from kagent_apply.model.instance import Instance, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.server.components import open_driver
 from tests.apply.backends.substrate.fake_control import FakeControl, Fault
-from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING, V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 from tests.apply.backends.substrate.serving import serve
@@ -116,6 +117,47 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
         else:
             operations.executor.request_preemption(scenario.instance())
         wait_for(lambda: control.canceled_restores == 1)
+
+
+def test_creation_survives_one_slow_start_but_not_two() -> None:
+    control = V1Control()
+    with _over_grpc(control) as scenario:
+        operations = scenario.process()
+        control.ends["ResumeActor"] = CRASHED  # Substrate's result if the wakeup probe times out.
+        with pytest.raises(OperationError) as caught:
+            _create(operations)
+        assert caught.value.reason == "ActorCrashed"
+        control.changed["ResumeActor"] = lambda _: control.ends.update(ResumeActor=RUNNING)
+        assert _create(operations, 1).status.state is State.READY
+        assert control.busy_workers() == 2
+
+
+def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
+    control = V1Control()
+    with _over_grpc(control) as scenario:
+        operations = scenario.process()
+        first, second = (instance_name(_create(operations, number)) for number in range(2))
+        operations.suspend(CREATOR, first, TIMEOUT)
+        control.ends.update(ResumeActor=CRASHED, SuspendActor=CRASHED)
+        assert operations.resume(CREATOR, first, TIMEOUT).status.state is State.READY
+        assert operations.suspend(CREATOR, second, TIMEOUT).status.state is State.SUSPENDED
+
+
+@pytest.mark.parametrize("end", [State.FAILED, State.SUSPENDED])
+def test_instance_that_is_larger_than_its_pool_stops_trying(end: State) -> None:
+    control = V1Control()
+    scenario = _scenario(control, make_harness(control).driver)
+    operations = scenario.process()
+    start = partial(_create, operations)
+    if end is State.SUSPENDED:
+        name = instance_name(operations.suspend(CREATOR, instance_name(start()), TIMEOUT))
+        start = partial(operations.resume, CREATOR, name, TIMEOUT)
+    control.workers = 1
+    with pytest.raises(OperationError):
+        start()
+    assert scenario.instance().status.operation is not None
+    scenario.settle()
+    assert (scenario.instance().status.state, control.busy_workers()) == (end, 0)
 
 
 def _collide(control: FakeControl) -> None:

@@ -25,6 +25,7 @@ from kagent_apply.cli.conformance.model import ModelRequest, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.requests import ShareName
 from kagent_apply.server import a2a_access
+from kagent_apply.server.auth.authn import EXPIRED_TOKEN, StaticTokenAuth
 from kagent_apply.server.components import Components
 from kagent_apply.server.dispatch import Dispatcher
 from kagent_apply.server.listener import build_server
@@ -288,15 +289,19 @@ def test_revoking_a_share_ends_its_streams(
     assert list(other_stream)[-1]["statusUpdate"]["status"]["state"] == "TASK_STATE_CANCELED"
 
 
-def test_stream_ends_when_its_permission_is_withdrawn(
-    agent: Agent, binding: str, held: str, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("reason", ["NOT_ALLOWED", "UNAUTHENTICATED"])
+def test_stream_ends_when_its_permission_or_token_is_withdrawn(
+    agent: Agent, binding: str, held: str, monkeypatch: pytest.MonkeyPatch, reason: str
 ) -> None:
     monkeypatch.setattr(a2a_access, "_RECHECK_SECONDS", 0.02)
     stream = agent.caller(binding).stream("SubscribeToTask", id=held)
     assert next(stream)["task"]["id"] == held
     with monkeypatch.context() as patch:
-        patch.setattr(type(agent.server._components.dependencies.authorizer), "allows", lambda *_: False)
-        with pytest.raises(RejectedError, match="NOT_ALLOWED"):
+        if reason == "UNAUTHENTICATED":
+            patch.setattr(StaticTokenAuth, "identify", lambda *_: EXPIRED_TOKEN)
+        else:
+            patch.setattr(type(agent.server._components.dependencies.authorizer), "allows", lambda *_: False)
+        with pytest.raises(RejectedError, match=reason):
             list(stream)
 
 

@@ -153,6 +153,19 @@ def test_process_that_misses_its_probe_is_killed(
     assert (_crashes(caplog), living(tmp_path)) == (["the process was not ready within 1 seconds"], [])
 
 
+def test_frozen_process_is_replaced(opened: Open, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.backends.local.processes._LIVENESS_SECONDS", 0.05)
+    driver = opened(*PROGRAM, "serve")
+    actor = _start(driver)
+    (frozen,) = living(tmp_path)
+    os.kill(frozen, signal.SIGSTOP)
+    with monkeypatch.context() as patch:
+        patch.setattr("kagent_apply.backends.local.processes._PROBE_TIMEOUT_SECONDS", 0.01)
+        assert until(lambda: _is_suspended(driver, actor) and not is_alive(frozen))
+    driver.wake(actor, member(), TIMEOUT)
+    assert len(living(tmp_path)) == 1
+
+
 def test_resume_can_be_repeated_after_timeout(opened: Open, tmp_path: Path) -> None:
     driver = opened(*PROGRAM, "late")
     actor = create(driver)

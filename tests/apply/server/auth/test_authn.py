@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -184,6 +185,14 @@ def test_common_name_comes_from_the_certificate(name: str) -> None:
     pem = trustme.CA().issue_cert("localhost", common_name=name).cert_chain_pems[0].bytes()
     context = {"x509_common_name": [b"alice"], "x509_pem_cert": [pem]}  # gRPC cuts the name at a NUL.
     assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate(name, ())
+
+
+def test_certificate_that_expired_after_the_handshake_is_rejected() -> None:
+    issued = trustme.CA().issue_cert(
+        "localhost", common_name="alice", not_after=datetime.now(UTC) - timedelta(1)
+    )
+    with pytest.raises(UnauthenticatedError):
+        read_credentials([], {"x509_pem_cert": [issued.cert_chain_pems[0].bytes()]}, LOCAL_PEER)
 
 
 def _sha256(token: str) -> str:
