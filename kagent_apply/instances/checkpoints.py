@@ -33,7 +33,7 @@ from kagent_apply.model.requests import (
     ForkRequest,
     ListCheckpointsRequest,
 )
-from kagent_apply.store.checkpoints import CheckpointStore, Refusal
+from kagent_apply.store.checkpoints import CheckpointStore, TooManyCheckpointsError
 from kagent_apply.store.interface import LeaseRequest
 from kagent_render.common.net import Deadline
 
@@ -45,21 +45,6 @@ _LATE_SNAPSHOT_SECONDS: Final = 30.0
 
 A request for a snapshot that timed out may reach Substrate after the first deletion.
 """
-
-_REFUSALS: Final = {
-    Refusal.TASK_OPEN: Rejected(
-        StatusCode.FAILED_PRECONDITION,
-        Reason.TASK_IN_PROGRESS,
-        "cannot create a checkpoint while a task is running or waiting for input",
-        "let the task finish, or cancel it",
-    ),
-    Refusal.TOO_MANY: Rejected(
-        StatusCode.RESOURCE_EXHAUSTED,
-        Reason.TOO_MANY_CHECKPOINTS,
-        "the instance has the maximum number of checkpoints",
-        "delete one of them, or increase the server's `--max-checkpoints`",
-    ),
-}
 
 
 class Checkpoints:
@@ -173,10 +158,15 @@ class Checkpoints:
         fenced = replace(instance, status=outcome.status, updated_at=now)
 
         def store_claim(lease: LeaseRequest) -> Instance | None:
-            stored = self._store.begin(checkpoint, request_id, instance, fenced, lease)
-            if isinstance(stored, Refusal):
-                raise from_rejection(_REFUSALS[stored])
-            return stored
+            try:
+                return self._store.begin(checkpoint, request_id, instance, fenced, lease)
+            except TooManyCheckpointsError:
+                raise OperationError(
+                    StatusCode.RESOURCE_EXHAUSTED,
+                    Reason.TOO_MANY_CHECKPOINTS,
+                    "the instance has the maximum number of checkpoints",
+                    "delete one of them, or increase the server's `--max-checkpoints`",
+                ) from None
 
         return await_claim(executor, name, executor.claim(name, store_claim, revision), waiter) is not None
 

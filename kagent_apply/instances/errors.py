@@ -11,7 +11,7 @@ from kagent_apply.model.errors import DriverDeniedError, DriverError, DriverReje
 from kagent_apply.model.instance import Failure, FailureReason
 from kagent_apply.model.lifecycle import Rejected
 from kagent_apply.revisions.status import NotServed, unready_templates_hint
-from kagent_apply.store.interface import StoreError
+from kagent_apply.store.interface import StoreError, TaskOpenError
 
 _RETRY_HINT: Final = "retry the request"
 
@@ -36,6 +36,9 @@ def convert_errors() -> Iterator[None]:
     """Convert store and driver exceptions to OperationError."""
     try:
         yield
+    except TaskOpenError:
+        message, hint = "a task is running or waiting for approval", "let the task finish, or cancel it"
+        raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.TASK_IN_PROGRESS, message, hint) from None
     except StoreError as error:
         raise from_store_error(error) from error
     except DriverError as error:

@@ -15,7 +15,6 @@ from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.executor import OperationExecutor
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import Instance, LifecycleStatus, PreparedRevision
-from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 
 
 def check_update(executor: OperationExecutor, instance: Instance, new: PreparedRevision) -> None:
@@ -51,22 +50,4 @@ def begin_update(
         ),
         updated_at=executor.clock.utc_not_before(before.updated_at),
     )
-    return partial(_switch, executor, before, after, revision)
-
-
-def _switch(
-    executor: OperationExecutor,
-    before: Instance,
-    after: Instance,
-    revision: PreparedRevision,
-    lease: LeaseRequest,
-) -> Instance | None:
-    try:
-        return executor.store.switch_revision(before, after, revision, lease)
-    except TaskOpenError:
-        raise OperationError(
-            StatusCode.FAILED_PRECONDITION,
-            Reason.TASK_IN_PROGRESS,
-            "cannot update the instance while a task is running or waiting for approval",
-            "let the task finish, or cancel it",
-        ) from None
+    return partial(executor.store.switch_revision, before, after, revision)

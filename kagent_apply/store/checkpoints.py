@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
-from enum import Enum, auto
 from typing import Any, Final
 
 from sqlalchemy import Connection, RowMapping, Select, Update, exists, func, select, update
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState
-from kagent_apply.model.instance import AgentName, Instance, Snapshot, State
+from kagent_apply.model.instance import Instance, Snapshot, State
 from kagent_apply.model.requests import CheckpointName, Page
 from kagent_apply.store import history, queries
 from kagent_apply.store.database import Database
@@ -23,6 +23,7 @@ from kagent_apply.store.schema import (
     TASK_EVENT,
     Now,
     listing_key,
+    read_agent,
     request_key,
     revision_key,
 )
@@ -53,11 +54,8 @@ _HEAD_TASK: Final = select(TASK.c.id).where(_IN_ROOT_HISTORY).order_by(TASK.c.ke
 _EVENT_COUNT: Final = select(func.count()).where(_IN_ROOT_HISTORY, TASK_EVENT.c.task == TASK.c.key)
 
 
-class Refusal(Enum):
-    """Why a checkpoint cannot begin, although its instance is in a suitable state."""
-
-    TASK_OPEN = auto()
-    TOO_MANY = auto()
+class TooManyCheckpointsError(ApplyError):
+    """An instance already has the maximum number of checkpoints."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,25 +67,19 @@ class CheckpointStore:
 
     def begin(
         self, checkpoint: Checkpoint, request_id: str, before: Instance, after: Instance, lease: LeaseRequest
-    ) -> Instance | Refusal | None:
+    ) -> Instance | None:
         """Insert an unfinished checkpoint, and fence its instance by replacing `before` with `after`.
 
         Return the stored instance. Return None if the instance was modified since `before` was read, or if a
-        concurrent request used the same `request_id`.
+        concurrent request used the same `request_id`. Raise TaskOpenError or TooManyCheckpointsError.
         """
 
-        def write(connection: Connection) -> Instance | Refusal | None:
-            # Accepting a message locks the same row, so no task can start between the check and the fence.
-            version = select(INSTANCE.c.version).where(INSTANCE.c.id == before.id).with_for_update()
-            if connection.scalar(version) != before.version:
+        def write(connection: Connection) -> Instance | None:
+            if not queries.lock_between_turns(connection, before):
                 return None
-            if connection.scalar(
-                select(exists().where(TASK.c.instance == before.id, TASK.c.ended_at.is_(None)))
-            ):
-                return Refusal.TASK_OPEN
             count = select(func.count()).where(CHECKPOINT.c.instance == before.id, _READY)
             if connection.execute(count).scalar_one() >= self.max_per_instance:
-                return Refusal.TOO_MANY
+                raise TooManyCheckpointsError
             if not _insert(connection, checkpoint, request_id):
                 return None
             return queries.replace_instance(connection, before, after, lease)
@@ -231,7 +223,7 @@ def _read_checkpoint(row: RowMapping) -> Checkpoint:
     return Checkpoint(
         id=row["id"],
         instance=row["instance"],
-        agent=AgentName(row["namespace"], row["harness"], row["agent_template"]),
+        agent=read_agent(row),
         creator=row["creator"],
         revision=row["revision"],
         labels=row["labels"],

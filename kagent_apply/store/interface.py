@@ -43,7 +43,7 @@ class CheckpointGoneError(ApplyError):
 
 
 class TaskOpenError(ApplyError):
-    """An instance cannot be updated, because one of its tasks is running or waiting for input."""
+    """An update or checkpoint cannot begin, because a task is running or waiting for input."""
 
 
 @dataclass(frozen=True, slots=True)

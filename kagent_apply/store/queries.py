@@ -1,4 +1,4 @@
-"""SQL statements for instances, the listing index, prepared revisions and shares.
+"""The statements that write instances and their revisions, and those of the listing index.
 
 The `listing` table contains one sorted list of instance IDs for each combination of namespace, creator and
 label. A page of results is a range scan over one list.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
-from datetime import datetime
 from functools import cache
 from typing import Any, Final
 
@@ -22,7 +21,6 @@ from sqlalchemy import (
     bindparam,
     delete,
     exists,
-    func,
     insert,
     or_,
     select,
@@ -34,13 +32,11 @@ from sqlalchemy.dialects import postgresql, sqlite
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
-    InstanceName,
     Lease,
     PreparedRevision,
-    Share,
     State,
 )
-from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.schema import (
     CHECKPOINT,
@@ -51,7 +47,6 @@ from kagent_apply.store.schema import (
     PREPARED_REVISION,
     PREPARED_SKILL,
     SECONDS,
-    SHARE,
     TASK,
     Now,
     immutable_values,
@@ -61,12 +56,8 @@ from kagent_apply.store.schema import (
     pinned_revision_key,
     prepared_member_values,
     read_instance,
-    read_revision,
-    read_shares,
-    request_key,
     revision_key,
     revision_values,
-    share_values,
 )
 
 
@@ -101,22 +92,10 @@ _SAME_VERSION: Final = (
     INSTANCE.c.id == bindparam("same_id"),
     INSTANCE.c.version == bindparam("same_version"),
 )
-_RELEASE_ALL: Final = (
+RELEASE_OPERATIONS: Final = (
     update(INSTANCE)
     .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.holder.is_not(None))
     .values({"holder": None, "held_until": Now()})
-)
-_ORPHANED: Final = (
-    select(INSTANCE.c.namespace, INSTANCE.c.id)
-    .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.held_until <= Now())
-    .order_by(INSTANCE.c.held_until)
-    .limit(bindparam("limit"))
-)
-
-_COUNTS: Final = (
-    select(INSTANCE.c.state, func.count())
-    .where(INSTANCE.c.revision_key.is_not(None))  # Excludes deleted instances by using the index.
-    .group_by(INSTANCE.c.state)
 )
 
 SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("expired"))
@@ -154,12 +133,6 @@ _RENEW: Final = (
     )
     .values({**_LEASE_COLUMNS, "version": INSTANCE.c.version + 1})
 )
-_RELEASE: Final = _RELEASE_ALL.where(INSTANCE.c.holder == bindparam("owner"))
-
-_BY_NAME: Final = SELECT_INSTANCE.where(
-    INSTANCE.c.id == bindparam("id"), INSTANCE.c.namespace == bindparam("namespace")
-)
-_BY_REQUEST: Final = SELECT_INSTANCE.where(INSTANCE.c.request_key == bindparam("request_key"))
 
 
 def insert_instance(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> bool:
@@ -196,62 +169,10 @@ def renew_lease(connection: Connection, instance: Instance, lease_request: Lease
     )
 
 
-def release_leases(connection: Connection, holder: str) -> int:
-    """Release all operation leases of the replica `holder`, and return how many it had."""
-    return connection.execute(_RELEASE, {"owner": holder}).rowcount
-
-
 def release_all_leases(connection: Connection) -> None:
     """Release every replica's leases on operations and tasks."""
-    connection.execute(_RELEASE_ALL)
+    connection.execute(RELEASE_OPERATIONS)
     connection.execute(update(TASK).where(TASK.c.ended_at.is_(None)).values(holder=None, held_until=0))
-
-
-def find_instance(connection: Connection, name: InstanceName) -> Instance | None:
-    """Look up an instance by namespace and ID."""
-    found = connection.execute(_BY_NAME, {"id": name.id, "namespace": name.namespace}).mappings().first()
-    return None if found is None else read_instance(found)
-
-
-def find_by_request(connection: Connection, creator: str, namespace: str, request_id: str) -> Instance | None:
-    """Look up the instance that was created with `request_id`."""
-    key = request_key(creator, namespace, request_id)
-    found = connection.execute(_BY_REQUEST, {"request_key": key}).mappings().first()
-    return None if found is None else read_instance(found)
-
-
-def list_orphaned(connection: Connection, limit: int) -> Sequence[InstanceName]:
-    """List instances with an unfinished operation and no valid lease, oldest first."""
-    rows = connection.execute(_ORPHANED, {"limit": limit})
-    return [InstanceName(namespace, found) for namespace, found in rows]
-
-
-def count_states(connection: Connection) -> Mapping[State, int]:
-    """Count instances by state, excluding deleted ones."""
-    return {State(state): count for state, count in connection.execute(_COUNTS)}
-
-
-def count_revisions(connection: Connection) -> Mapping[tuple[AgentName, str], int]:
-    """Count instances by agent and revision, excluding deleted ones."""
-    columns = INSTANCE.c.namespace, INSTANCE.c.harness, INSTANCE.c.agent_template, INSTANCE.c.revision
-    query = select(*columns, func.count()).where(INSTANCE.c.revision_key.is_not(None)).group_by(*columns)
-    return {(AgentName(*row[:3]), row[3]): row[4] for row in connection.execute(query)}
-
-
-def find_idle(connection: Connection, since: datetime, after: str) -> tuple[str, InstanceName] | None:
-    """Return the creator and name of the first instance, with an ID above `after`, that is idle since then.
-
-    It has had no operation and no change to a task since that time, and no task is running.
-    """
-    is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
-    is_used = exists().where(
-        TASK.c.instance == INSTANCE.c.id, is_running | (TASK.c.status_micros > int(since.timestamp() * 1e6))
-    )
-    query = select(INSTANCE.c.creator, INSTANCE.c.namespace, INSTANCE.c.id).where(
-        INSTANCE.c.revision_key.is_not(None), INSTANCE.c.id > after, INSTANCE.c.updated_at < since, ~is_used
-    )
-    row = connection.execute(query.order_by(INSTANCE.c.id).limit(1)).first()
-    return None if row is None else (row[0], InstanceName(row[1], row[2]))
 
 
 def _next_version(before: Instance, after: Instance, lease_request: LeaseRequest | None) -> Instance:
@@ -366,12 +287,6 @@ def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
 _REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("target_key")
 
 _INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
-
-_ACTOR_TEMPLATES: Final = select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template).join(
-    PREPARED_MEMBER
-)
-_BUSY: Final = SELECT_INSTANCE.where(INSTANCE.c.operation.is_not(None))
-
 _INSERT_REVISION: Final = InsertIfAbsent(PREPARED_REVISION, PREPARED_REVISION.c.key)
 _LOCK_REVISION_SHARED: Final = (
     select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update(read=True, key_share=True)
@@ -385,12 +300,6 @@ _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
 _INSERT_SKILL: Final = InsertIfAbsent(PREPARED_SKILL, *PREPARED_SKILL.primary_key)
 _SKILLS_OF_REVISION: Final = PREPARED_SKILL.c.revision_key == bindparam("target_key")
 _LIST_SKILLS: Final = select(PREPARED_SKILL.c.digest).where(_SKILLS_OF_REVISION)
-_FIND_REVISION: Final = (
-    select(PREPARED_REVISION, PREPARED_MEMBER)
-    .join(PREPARED_MEMBER)
-    .where(_REVISION_BY_KEY)
-    .order_by(PREPARED_MEMBER.c.place)
-)
 
 
 def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
@@ -416,29 +325,32 @@ def ensure_skills(connection: Connection, revision: PreparedRevision) -> None:
         _INSERT_SKILL.execute(connection, row)
 
 
+def lock_between_turns(connection: Connection, instance: Instance) -> bool:
+    """Lock an instance so that no task can start. Return False if it was modified since it was read.
+
+    Raises:
+        TaskOpenError: A task is running or waiting for input.
+    """
+    version = select(INSTANCE.c.version).where(INSTANCE.c.id == instance.id).with_for_update()
+    if connection.scalar(version) != instance.version:
+        return False
+    if connection.scalar(select(exists().where(TASK.c.instance == instance.id, TASK.c.ended_at.is_(None)))):
+        raise TaskOpenError
+    return True
+
+
 def switch_revision(
     connection: Connection, before: Instance, after: Instance, revision: PreparedRevision, lease: LeaseRequest
 ) -> Instance | None:
     """Replace an instance and its revision. Return None on conflict. Raise TaskOpenError during a turn."""
-    # Accepting a message locks the same row, so no task can start between the check and the switch.
-    same = INSTANCE.c.id == before.id
-    if connection.scalar(select(INSTANCE.c.version).where(same).with_for_update()) != before.version:
+    if not lock_between_turns(connection, before):
         return None
-    if connection.scalar(select(exists().where(TASK.c.instance == before.id, TASK.c.ended_at.is_(None)))):
-        raise TaskOpenError
     ensure_revision(connection, revision)
     ensure_skills(connection, revision)
     values = {"revision": after.revision, "revision_key": pinned_revision_key(after)}
-    connection.execute(update(INSTANCE).where(same).values(values))
+    connection.execute(update(INSTANCE).where(INSTANCE.c.id == before.id).values(values))
     delete_revision_if_unused(connection, before.agent, before.revision)
     return replace_instance(connection, before, after, lease)
-
-
-def find_skill(connection: Connection, agent: AgentName, revision: str, digest: str) -> bytes | None:
-    """Load the archive of one skill."""
-    query = select(PREPARED_SKILL.c.archive).where(_SKILLS_OF_REVISION, PREPARED_SKILL.c.digest == digest)
-    archive: bytes | None = connection.scalar(query, {"target_key": revision_key(agent, revision)})
-    return archive
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
@@ -450,85 +362,3 @@ def delete_revision_if_unused(connection: Connection, agent: AgentName, revision
     parameters = {"target_key": revision_key(agent, revision)}
     connection.execute(_LOCK_REVISION, parameters)
     connection.execute(_DELETE_UNUSED_REVISION, parameters)
-
-
-def find_revision(connection: Connection, agent: AgentName, revision: str) -> PreparedRevision | None:
-    """Load a revision and its members in one statement, for a consistent result."""
-    rows = connection.execute(_FIND_REVISION, {"target_key": revision_key(agent, revision)}).mappings().all()
-    return read_revision(rows) if rows else None
-
-
-def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
-    """Return the ActorTemplate names of all stored revisions and unfinished updates, by namespace."""
-    names = {(namespace, name) for namespace, name in connection.execute(_ACTOR_TEMPLATES)}
-    for instance in map(read_instance, connection.execute(_BUSY).mappings()):
-        previous = (member.previous_template for member in instance.members)
-        names.update((instance.agent.namespace, name) for name in previous if name)
-    found: dict[str, list[str]] = {}
-    for namespace, name in sorted(names):
-        found.setdefault(namespace, []).append(name)
-    return found
-
-
-_LOCK_LIVE_INSTANCE: Final = (
-    select(INSTANCE.c.id)
-    .where(INSTANCE.c.id == bindparam("instance"), INSTANCE.c.namespace == bindparam("namespace"))
-    .where(INSTANCE.c.state != State.DELETED.value)
-    .with_for_update(read=True)
-)
-
-_INSERT_SHARE: Final = insert(SHARE)
-
-_SHARE_PAGE: Final = (
-    select(SHARE)
-    .where(SHARE.c.instance == bindparam("instance"), SHARE.c.namespace == bindparam("namespace"))
-    .where(SHARE.c.id > bindparam("after"))
-    .order_by(SHARE.c.id)
-    .limit(bindparam("limit"))
-)
-
-_SHARE_BY_DIGEST: Final = select(SHARE).where(SHARE.c.digest == bindparam("digest"))
-
-_DELETE_SHARE: Final = delete(SHARE).where(
-    SHARE.c.id == bindparam("target_key"),
-    SHARE.c.namespace == bindparam("of_namespace"),
-    SHARE.c.creator == bindparam("of_creator"),
-)
-
-_DELETE_INSTANCE_SHARES: Final = delete(SHARE).where(SHARE.c.instance == bindparam("of_instance"))
-
-
-def insert_share(connection: Connection, share: Share) -> bool:
-    """Insert a share. Return False if its instance is unknown or deleted.
-
-    The instance row is locked so that a concurrent deletion cannot leave the share behind.
-    """
-    instance = {"instance": share.instance, "namespace": share.namespace}
-    if connection.execute(_LOCK_LIVE_INSTANCE, instance).first() is None:
-        return False
-    connection.execute(_INSERT_SHARE, share_values(share))
-    return True
-
-
-def list_shares(connection: Connection, instance: InstanceName, page: Page) -> Sequence[Share]:
-    """Return up to `page.limit + 1` shares of an instance, ordered by ID."""
-    parameters = {"instance": instance.id, "namespace": instance.namespace}
-    rows = connection.execute(_SHARE_PAGE, {**parameters, "after": page.after, "limit": page.limit + 1})
-    return read_shares(rows.mappings())
-
-
-def find_share(connection: Connection, digest: bytes) -> Share | None:
-    """Look up a share by the digest of its token."""
-    found = read_shares(connection.execute(_SHARE_BY_DIGEST, {"digest": digest}).mappings())
-    return found[0] if found else None
-
-
-def delete_share(connection: Connection, name: ShareName, creator: str) -> bool:
-    """Delete a share owned by `creator`. Return False if there is no such share."""
-    parameters = {"target_key": name.id, "of_namespace": name.namespace, "of_creator": creator}
-    return connection.execute(_DELETE_SHARE, parameters).rowcount > 0
-
-
-def delete_shares(connection: Connection, instance: str) -> None:
-    """Delete all shares of an instance."""
-    connection.execute(_DELETE_INSTANCE_SHARES, {"of_instance": instance})

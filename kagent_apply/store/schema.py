@@ -425,7 +425,7 @@ def read_instance(row: RowMapping) -> Instance:
     """Build an instance from a row of `SELECT_INSTANCE`, which also says if the lease has expired."""
     return Instance(
         id=row["id"],
-        agent=_read_agent(row),
+        agent=read_agent(row),
         creator=row["creator"],
         request_id=row["request_id"],
         revision=row["revision"],
@@ -480,7 +480,7 @@ def read_revision(rows: Sequence[RowMapping]) -> PreparedRevision:
     """Build a revision from `prepared_revision` joined with its members, in member order."""
     first = rows[0]
     members = tuple(_read_prepared_member(row) for row in rows)
-    return PreparedRevision(_read_agent(first), first["revision"], first["target"], first["labels"], members)
+    return PreparedRevision(read_agent(first), first["revision"], first["target"], first["labels"], members)
 
 
 def share_values(share: Share) -> Values:
@@ -493,7 +493,8 @@ def read_shares(rows: Iterable[RowMapping]) -> list[Share]:
     return [Share(**{**row, "permission": Permission(row["permission"])}) for row in rows]
 
 
-def _read_agent(row: RowMapping) -> AgentName:
+def read_agent(row: RowMapping) -> AgentName:
+    """Build an agent's name from a row of an instance or revision."""
     return AgentName(row["namespace"], row["harness"], row["agent_template"])
 
 

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, Executable, RowMapping, bindparam, delete, exists, func, insert, select
 
 from kagent_apply.model.instance import (
     AgentName,
@@ -26,11 +26,46 @@ from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store import checkpoints, history, queries
 from kagent_apply.store.database import Database
 from kagent_apply.store.interface import LeaseRequest, StoreOpenError
+from kagent_apply.store.queries import SELECT_INSTANCE
+from kagent_apply.store.schema import (
+    INSTANCE,
+    PREPARED_MEMBER,
+    PREPARED_REVISION,
+    PREPARED_SKILL,
+    SHARE,
+    TASK,
+    Now,
+    read_agent,
+    read_instance,
+    read_revision,
+    read_shares,
+    request_key,
+    revision_key,
+    share_values,
+)
 
 _SQLITE: Final = "sqlite:///"
 _POSTGRESQL: Final = "postgresql://"
 _URL_HINT: Final = (
     "use `sqlite:///PATH` (four slashes for an absolute path) or `postgresql://USER@HOST/DATABASE`"
+)
+
+_LIVE: Final = INSTANCE.c.revision_key.is_not(None)
+"""Excludes deleted instances by using an index."""
+_BUSY: Final = INSTANCE.c.operation.is_not(None)
+_COUNT: Final = func.count().label("total")
+_BY_NAME: Final = SELECT_INSTANCE.filter_by(id=bindparam("id"), namespace=bindparam("namespace"))
+_BY_REQUEST: Final = SELECT_INSTANCE.filter_by(request_key=bindparam("request_key"))
+_ORPHANED: Final = (
+    select(INSTANCE.c.namespace, INSTANCE.c.id)
+    .where(_BUSY, INSTANCE.c.held_until <= Now())
+    .order_by(INSTANCE.c.held_until)
+)
+_FIND_REVISION: Final = (
+    select(PREPARED_REVISION, PREPARED_MEMBER)
+    .join(PREPARED_MEMBER)
+    .where(PREPARED_REVISION.c.key == bindparam("target_key"))
+    .order_by(PREPARED_MEMBER.c.place)
 )
 
 
@@ -104,11 +139,7 @@ class SqlStore:
         state is DELETED, this also removes the instance's shares, and its tasks and revision unless another
         instance or a checkpoint uses them. If a CHECKPOINT operation ends, it publishes or discards the
         checkpoint.
-
-        Raises:
-            ValueError: `after` changes an immutable field or restores a deleted instance.
         """
-        _check_replacement(before, after)
         if after.status.state is State.DELETED:
             return self.database.write(
                 partial(_delete, before=before, after=after, lease_request=lease_request)
@@ -143,13 +174,12 @@ class SqlStore:
 
     def instance(self, name: InstanceName) -> Instance | None:
         """Look up an instance, including deleted instances and those of any creator."""
-        return self.database.read(partial(queries.find_instance, name=name))
+        return next(map(read_instance, self._read(_BY_NAME, id=name.id, namespace=name.namespace)), None)
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
         """Look up the instance that was created with `request_id`, even if it is deleted."""
-        return self.database.read(
-            lambda connection: queries.find_by_request(connection, creator, namespace, request_id)
-        )
+        rows = self._read(_BY_REQUEST, request_key=request_key(creator, namespace, request_id))
+        return next(map(read_instance, rows), None)
 
     def instances(
         self, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
@@ -164,59 +194,98 @@ class SqlStore:
 
     def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
         """List instances with an unfinished operation and no valid lease, oldest first."""
-        return self.database.read(partial(queries.list_orphaned, limit=limit))
+        return [InstanceName(row["namespace"], row["id"]) for row in self._read(_ORPHANED.limit(limit))]
 
     def release(self, holder: str) -> int:
         """Release all operation leases of the replica `holder`, and return how many it had."""
-        return self.database.write_one(partial(queries.release_leases, holder=holder))
+        return self._write(queries.RELEASE_OPERATIONS.where(INSTANCE.c.holder == holder))
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
         """Look up a revision. Revisions are kept until their last instance or checkpoint is deleted."""
-        return self.database.read(partial(queries.find_revision, agent=agent, revision=revision))
+        rows = self._read(_FIND_REVISION, target_key=revision_key(agent, revision))
+        return read_revision(rows) if rows else None
 
     def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
         """Look up the archive of one of a revision's skills."""
-        return self.database.read(partial(queries.find_skill, agent=agent, revision=revision, digest=digest))
+        query = select(PREPARED_SKILL).filter_by(revision_key=revision_key(agent, revision), digest=digest)
+        return next((row["archive"] for row in self._read(query)), None)
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         """Return the names of the ActorTemplates that instances and checkpoints use, by namespace."""
-        return self.database.read(queries.list_actor_templates)
+        stored = select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template).join(PREPARED_MEMBER)
+        names = {(row["namespace"], row["actor_template"]) for row in self._read(stored)}
+        # During an update, an actor can still use a template whose revision is no longer stored.
+        for instance in map(read_instance, self._read(SELECT_INSTANCE.where(_BUSY))):
+            previous = (member.previous_template for member in instance.members)
+            names.update((instance.agent.namespace, name) for name in previous if name)
+        found: dict[str, list[str]] = {}
+        for namespace, name in sorted(names):
+            found.setdefault(namespace, []).append(name)
+        return found
 
     def add_share(self, share: Share) -> bool:
         """Insert a share. Return False if its instance is unknown or deleted."""
-        return self.database.write(partial(queries.insert_share, share=share))
+        instance = select(INSTANCE.c.id).filter_by(id=share.instance, namespace=share.namespace).where(_LIVE)
+
+        def write(connection: Connection) -> bool:
+            # Without the lock, a concurrent deletion could leave the share behind.
+            if connection.scalar(instance.with_for_update(read=True)) is None:
+                return False
+            connection.execute(insert(SHARE), share_values(share))
+            return True
+
+        return self.database.write(write)
 
     def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
         """Return a page of shares ordered by ID, with one extra item if there is a next page."""
-        return self.database.read(partial(queries.list_shares, instance=instance, page=page))
+        query = select(SHARE).filter_by(instance=instance.id, namespace=instance.namespace)
+        query = query.where(SHARE.c.id > page.after).order_by(SHARE.c.id).limit(page.limit + 1)
+        return read_shares(self._read(query))
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
         """Delete a share owned by `creator`. Return False if there is no such share."""
-        return self.database.write_one(partial(queries.delete_share, name=name, creator=creator))
+        return self._write(delete(SHARE).filter_by(id=name.id, namespace=name.namespace, creator=creator)) > 0
 
     def share(self, digest: bytes) -> Share | None:
         """Look up a share by the digest of its token."""
-        return self.database.read(partial(queries.find_share, digest=digest))
+        return next(iter(read_shares(self._read(select(SHARE).filter_by(digest=digest)))), None)
 
     def counts(self) -> Mapping[State, int]:
         """Count instances by state for metrics, excluding deleted ones."""
-        return self.database.read(queries.count_states)
+        query = select(INSTANCE.c.state, _COUNT).where(_LIVE).group_by(INSTANCE.c.state)
+        return {State(row["state"]): row["total"] for row in self._read(query)}
 
     def count_revisions(self) -> Mapping[tuple[AgentName, str], int]:
         """Count instances by agent and revision digest, excluding deleted ones."""
-        return self.database.read(queries.count_revisions)
+        columns = INSTANCE.c["namespace", "harness", "agent_template", "revision"]
+        rows = self._read(select(*columns, _COUNT).where(_LIVE).group_by(*columns))
+        return {(read_agent(row), row["revision"]): row["total"] for row in rows}
 
     def find_idle(self, since: datetime, after: str = "") -> tuple[str, InstanceName] | None:
-        """Return the creator and name of the next instance, in ID order, that is unused since then."""
-        return self.database.read(lambda connection: queries.find_idle(connection, since, after))
+        """Return the creator and name of the next instance, in ID order, that is unused since then.
+
+        It has had no operation and no change to a task since that time, and no task is running.
+        """
+        is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
+        is_recent = TASK.c.status_micros > int(since.timestamp() * 1e6)
+        is_used = exists().where(TASK.c.instance == INSTANCE.c.id, is_running | is_recent)
+        query = select(INSTANCE).where(_LIVE, INSTANCE.c.id > after, INSTANCE.c.updated_at < since, ~is_used)
+        rows = self._read(query.order_by(INSTANCE.c.id).limit(1))
+        return next(((row["creator"], InstanceName(row["namespace"], row["id"])) for row in rows), None)
 
     def ping(self) -> None:
         """Check that the database responds."""
-        self.database.read(lambda connection: connection.execute(select(1)).first())
+        self._read(select(1))
 
     def close(self) -> None:
         """Close all files and connections. The store cannot be used afterwards."""
         self.database.close()
+
+    def _read(self, query: Executable, **values: object) -> Sequence[RowMapping]:
+        return self.database.read(lambda connection: connection.execute(query, values).mappings().all())
+
+    def _write(self, statement: Executable) -> int:
+        return self.database.write_one(lambda connection: connection.execute(statement).rowcount)
 
 
 def _reserve(
@@ -238,7 +307,7 @@ def _delete(
     stored = queries.replace_instance(connection, before, after, lease_request)
     if stored is not None:
         queries.unindex_instance(connection, stored)
-        queries.delete_shares(connection, stored.id)
+        connection.execute(delete(SHARE).filter_by(instance=stored.id))
         history.release(connection, stored.id)
         queries.delete_revision_if_unused(connection, stored.agent, stored.revision)
     return stored
@@ -251,17 +320,3 @@ def _end_checkpoint(
     if stored is not None:
         checkpoints.publish_or_discard(connection, stored.id)
     return stored
-
-
-def _check_replacement(before: Instance, after: Instance) -> None:
-    if _immutable_fields(before) != _immutable_fields(after):
-        raise ValueError("cannot change the immutable fields of an instance")
-    if before.status.state is State.DELETED is not after.status.state:
-        raise ValueError("cannot restore a deleted instance")
-
-
-def _immutable_fields(instance: Instance) -> tuple[object, ...]:
-    return (
-        *(instance.id, instance.agent, instance.creator, instance.request_id),
-        *(instance.revision, instance.labels, instance.created_at, instance.forked_from),
-    )

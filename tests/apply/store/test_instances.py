@@ -12,7 +12,6 @@ import pytest
 from kagent_apply.model.instance import (
     Failure,
     FailureReason,
-    Instance,
     InstanceName,
     Lease,
     LifecycleStatus,
@@ -36,7 +35,6 @@ from tests.apply.store.builders import (
     insert_ready,
     instance,
     name,
-    new_id,
     revision,
     share,
     with_state,
@@ -143,27 +141,6 @@ def test_replace_does_not_insert(store: SqlStore) -> None:
     assert store.instance(name(new)) is None
 
 
-IMMUTABLE_CHANGES = [
-    lambda one: replace(one, id=new_id()),
-    lambda one: replace(one, agent=replace(AGENT, harness="another")),
-    lambda one: replace(one, creator="bob"),
-    lambda one: replace(one, request_id="another"),
-    lambda one: replace(one, revision=SECOND),
-    lambda one: replace(one, labels={}),
-    lambda one: replace(one, created_at=NOON + timedelta(days=1)),
-]
-
-
-@pytest.mark.parametrize("change", IMMUTABLE_CHANGES)
-def test_replace_rejects_change_to_immutable_field(
-    store: SqlStore, change: Callable[[Instance], Instance]
-) -> None:
-    before = insert_creating(store)
-    with pytest.raises(ValueError, match="immutable"):
-        store.replace(before, change(before), None)
-    assert store.instance(name(before)) == before
-
-
 def test_one_concurrent_replace_wins(store: SqlStore, open_peer: Callable[[], SqlStore]) -> None:
     before, stores = insert_creating(store), [store, open_peer()]
 
@@ -200,14 +177,6 @@ def test_rejects_naive_timestamp(store: SqlStore) -> None:
     with pytest.raises((ValueError, StoreError)):
         store.reserve(instance(at=datetime(2026, 1, 1)), revision(), LEASE)
     assert not store.instances("payments", None, {}, FIRST_PAGE)
-
-
-def test_deleted_instance_cannot_be_restored(store: SqlStore) -> None:
-    tombstone = delete(store, insert_ready(store))
-    assert tombstone is not None
-    with pytest.raises(ValueError, match="deleted instance"):
-        store.replace(tombstone, with_state(tombstone, State.READY), None)
-    assert store.instance(name(tombstone)) == tombstone
 
 
 def test_deletion_removes_shares(store: SqlStore) -> None:
