@@ -82,7 +82,8 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
     return _format_fields(
         [
             ("id", Cell(instance.id)),
-            ("agent", Cell(f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}")),
+            ("agent", Cell(f"{instance.namespace}/{instance.agent_template.name}")),
+            ("harness", Cell(instance.harness.name)),
             ("state", _state_cell(instance)),
             ("failure", Cell(_format_failure(instance), "red")),
             ("creator", Cell(instance.creator)),

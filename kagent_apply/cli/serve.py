@@ -154,7 +154,7 @@ def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> N
         return
     source = "what is applied" if settings.cluster else f"`{summary['ref']}` from `{summary['repository']}`"
     click.echo(f"kagent-apply is serving {source}", err=True)
-    for name in ("commits", "calls", "callers", "actors", "store", "cluster"):
+    for name in ("commits", "calls", "callers", "agents", "store", "cluster"):
         if name in summary:
             click.echo(f"  {name:<7}  {summary[name]}", err=True)
 
@@ -169,7 +169,7 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
         "callers": "must authenticate"
         if settings.authenticated
         else "not authenticated; all are user `local`",
-        "actors": _describe_actors(settings),
+        "agents": _describe_backend(settings),
         "store": _describe_store(settings, directory),
     }
     if settings.cluster:
@@ -178,7 +178,7 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
     return {name: printable(text) for name, text in summary.items()}
 
 
-def _describe_actors(settings: Settings) -> str:
+def _describe_backend(settings: Settings) -> str:
     if not settings.embedded:
         return settings.substrate
     if settings.echo:

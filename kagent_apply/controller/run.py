@@ -19,7 +19,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.skills import RepositorySkills
-from kagent_apply.revisions.status import NOT_PREPARED_YET, CommitRead, PairStatus, RevisionEvent
+from kagent_apply.revisions.status import CommitRead, PairStatus, RevisionEvent
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import SqlStore
@@ -143,7 +143,7 @@ class Controller:
     def _write_status(self, applied: AppliedRevision, pair: PairStatus | None) -> None:
         if isinstance(applied.result, Failure):
             self._writer.write_revision(applied, applied.result, pair.serving if pair else "")
-        elif pair is not None and pair.problem != NOT_PREPARED_YET:
+        elif pair is not None and not pair.untried:
             self._writer.write_revision(
                 applied, self._find_failure(applied.result.revision, pair), pair.serving
             )

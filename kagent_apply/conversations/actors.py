@@ -126,7 +126,7 @@ class Actors:
         actor = _find_actor(driver, instance, path)
         if not isinstance(driver, ActorWaker):
             raise DriverRejectedError(
-                f"Substrate `{revision.target}` cannot route gRPC to its actors, which conversations require",
+                f"Substrate `{revision.target}` cannot route gRPC to its agents, which conversations require",
                 "use a newer Substrate and render target, or the local backend",
             )
         members = {member.path: member for member in revision.members}

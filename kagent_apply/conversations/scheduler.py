@@ -142,6 +142,6 @@ class Scheduler:
             except DriverError as error:
                 succeeded = False
                 _LOGGER.warning(
-                    "cannot suspend an idle actor", extra={"instance": instance.id, "error": error.message}
+                    "cannot suspend an idle agent", extra={"instance": instance.id, "error": error.message}
                 )
         return succeeded

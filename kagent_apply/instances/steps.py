@@ -425,7 +425,7 @@ def _get_actor(context: StepContext, member: Member) -> Actor | None:
     name, driver = _actor_name(context, member), context.driver
     is_foreign = member.uid and isinstance(driver, ActorOwner) and not driver.owns(member.uid)
     if is_foreign and context.instance.status.operation is not Operation.DELETE:
-        message = "the instance's actors are in the state directory of another server"
+        message = "the instance's data is in the state directory of another server"
         raise DriverRejectedError(message, "use that server, or delete the instance if its directory is lost")
     actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
     return None if actor is None else _check_identity(context, member, actor)

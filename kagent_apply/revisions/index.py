@@ -28,7 +28,6 @@ from kagent_apply.model.errors import (
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
 from kagent_apply.revisions.status import (
-    NOT_PREPARED_YET,
     EventReporter,
     IndexView,
     NotServed,
@@ -118,10 +117,10 @@ class RevisionIndex:
         names = AgentNames(PairRef(*astuple(known)) for known in view.pairs)
         name = names.format(PairRef(*astuple(agent)))
         if pair is not None:
-            problem = pair.status.problem or NOT_PREPARED_YET
+            problem = pair.status.problem
             hint = _WAIT_HINT if pair.pending else "fix the problem and commit the change"
             return NotServed(
-                f"no revision of `{name}` is available: {problem}", hint, unknown=problem == NOT_PREPARED_YET
+                f"no revision of `{name}` is available: {problem}", hint, unknown=pair.status.untried
             )
         if not view.commit:
             # Omit the ref's error, which would reveal the repository location to the caller.
@@ -281,13 +280,17 @@ class RevisionIndex:
     def _pair_view(self, agent: AgentName) -> PairView:
         found, served = self._snapshot.pairs[agent], self._served.get(agent)
         serving = served.committed.revision if served else None
+        attempt = found.candidate and self._readiness.attempt(agent, found.candidate.revision.revision)
+        problem = found.problem or (attempt.problem if attempt else "")
+        untried = not problem and not (attempt and attempt.ready)
         return PairView(
             PairStatus(
                 agent,
                 serving.revision if serving else "",
                 found.committed,
                 self._snapshot.commit,
-                found.problem or self._not_ready_reason(found),
+                "the ActorTemplates have not been prepared yet" if untried else problem,
+                untried,
             ),
             serving,
             pending=not found.problem and not self._is_rejected(found),
@@ -297,13 +300,6 @@ class RevisionIndex:
         candidate = found.candidate
         attempt = self._readiness.attempt(found.agent, candidate.revision.revision) if candidate else None
         return attempt is not None and attempt.rejected
-
-    def _not_ready_reason(self, found: PairEntry) -> str:
-        assert found.candidate is not None
-        attempt = self._readiness.attempt(found.agent, found.candidate.revision.revision)
-        if attempt is not None and attempt.ready:
-            return ""
-        return (attempt.problem if attempt else "") or NOT_PREPARED_YET
 
 
 def _sort_key(agent: AgentName) -> tuple[str, str, str]:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import astuple, dataclass, field
-from typing import Final, Protocol
+from typing import Protocol
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
 
-NOT_PREPARED_YET: Final = "the ActorTemplates have not been prepared yet"
 """The status of a pair that was read from Git but has not been checked in Substrate yet.
 
 This is normal and brief, so no `PairProblem` event is emitted for it.
@@ -45,7 +44,8 @@ class PairStatus:
     """The revision that new instances of a pair use (`serving`), and the one in Git (`committed`).
 
     Each is a digest, or empty if there is no valid revision. `commit` is the last commit read. If new
-    instances cannot use the committed revision, `problem` says why.
+    instances cannot use the committed revision, `problem` says why. `untried` is true if the only reason is
+    that the server has not yet tried to prepare it.
     """
 
     agent: AgentName
@@ -53,6 +53,7 @@ class PairStatus:
     committed: str
     commit: str
     problem: str = ""
+    untried: bool = False
 
 
 class Revisions(Protocol):
@@ -225,7 +226,7 @@ class EventReporter:
             if status.serving and status.serving != self._serving.get(agent):
                 self._serving[agent] = status.serving
                 self._on_event(RevisionPromoted(agent, status.serving, status.commit))
-            if status.problem not in (NOT_PREPARED_YET, self._problems.get(agent, "")):
+            if not status.untried and status.problem != self._problems.get(agent, ""):
                 self._problems[agent] = status.problem
                 self._on_event(PairProblem(agent, status.problem, status.commit))
 

@@ -32,7 +32,7 @@ from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.conversations.tools import tools_app
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ApplyError, ConfigError, describe_os_error
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.instances.lease import OperationLimits
@@ -73,7 +73,7 @@ from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.tasks import TaskStore
-from kagent_render import __version__
+from kagent_render import RenderError, __version__
 from kagent_render.common.net import Deadline
 
 if TYPE_CHECKING:
@@ -275,11 +275,10 @@ def convert_startup_errors() -> Iterator[None]:
             for problem in error.problems
         )
         raise SettingsError(tuple(problems)) from None
-    except Exception as error:
-        message = getattr(error, "message", None)
-        if message is None and not isinstance(error, ValueError):
-            raise
-        raise ConfigError(message or str(error), getattr(error, "hint", None)) from None
+    except (ApplyError, RenderError) as error:
+        raise ConfigError(error.message, error.hint) from None
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
 
 
 def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcRecord) -> None:

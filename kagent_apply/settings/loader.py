@@ -268,5 +268,5 @@ def _check_exposed(settings: Settings, name: str) -> Iterator[SettingProblem]:
         methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
         yield SettingProblem(f"{exposed} requires authentication", f"set {methods}, {_LOOPBACK_HINT}")
     if settings.embedded:
-        hint = f"the local backend does not isolate actors; set `--substrate`, {_LOOPBACK_HINT}"
+        hint = f"the local backend does not isolate agents; set `--substrate`, {_LOOPBACK_HINT}"
         yield SettingProblem(f"{exposed} requires an external Substrate", hint)

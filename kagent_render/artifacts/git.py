@@ -258,11 +258,10 @@ class _TreeWalker:
 def _unsafe_commit_error(error: ArchiveError, origin: GitSource) -> ArtifactError:
     """Reword an ArchiveError for a Git commit, whose files go through the same checks as an archive's."""
     subject = f"`{sanitize_text(error.entry)}`" if error.entry is not None else "the commit"
-    text = error.violation.text.replace("the archive", "the commit")
     large = error.reason is Reason.ARTIFACT_TOO_LARGE
     return ArtifactError(
         error.reason,
-        f"{format_origin(origin)}: {subject} {text}",
+        f"{format_origin(origin)}: {subject} {error.violation.text}",
         "set `source.path` to a smaller directory that contains the plugin or skill"
         if large
         else "commit only regular files with portable names, and links that stay inside the repository",

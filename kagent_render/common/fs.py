@@ -16,8 +16,6 @@ from kagent_render.common.values import value_class
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
 """Default size limit for reading a file."""
 
-UNRESOLVED_CONFLICT: Final = "has an unresolved merge conflict"
-"""`ReadError.problem` for a file with a merge conflict in the Git index."""
 
 STANDARD_INPUT: Final = "<stdin>"
 """Placeholder path for manifests read from standard input."""
@@ -34,6 +32,10 @@ class ReadError(RenderError):
         super().__init__(f"`{path}` {problem}")
         self.path = path
         self.problem = problem
+
+
+class MergeConflictError(ReadError):
+    """A file has an unresolved merge conflict in the Git index."""
 
 
 class TooLargeError(ReadError):
@@ -192,7 +194,7 @@ class Subdirectory:
         try:
             return self.base.read(self._path(path), limit)
         except ReadError as error:
-            raise ReadError(path, error.problem) from None
+            raise type(error)(path, error.problem) from None
 
     def exists(self, path: str) -> bool:
         """Return whether the file exists."""

@@ -26,7 +26,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.plugin_images import is_uninspected, mark_uninspected, resolve_images
+from kagent_render.pipeline.plugin_images import mark_uninspected, resolve_images
 from kagent_render.pipeline.roots import Root, open_outputs
 
 if TYPE_CHECKING:
@@ -65,7 +65,9 @@ def resolve_plugin_images(
     unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
     selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
     if not options.resolves_image_tags:
-        selected.update(_recorded_failures(selected, locks.failures))
+        # A pull error that is saved in a lock stands until the image can be read.
+        unread = (name for name, image in outcomes.items() if not _was_read(image, online=context.online))
+        selected.update({name: locks.failures[name] for name in unread if name in locks.failures})
         return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
     current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
     if not options.update_images:
@@ -96,16 +98,11 @@ def _uninspected_image(reference: str) -> PluginImage:
     return mark_uninspected(PluginImage(reference, reference.rpartition("@")[2]))
 
 
-def _recorded_failures(
-    selected: Mapping[str, ImageOutcome], failures: Mapping[str, PullFailure]
-) -> dict[str, PullFailure]:
-    """For each plugin image that could not be read, return the pull error saved in a lock, if any."""
-    return {
-        name: failures[name]
-        for name, image in selected.items()
-        if name in failures
-        and (isinstance(image, ArtifactError) or (isinstance(image, PluginImage) and is_uninspected(image)))
-    }
+def _was_read(image: ImageOutcome, *, online: bool) -> bool:
+    """Return whether the registry or the cache gave an answer about a plugin image."""
+    if isinstance(image, PluginImage):
+        return online or image.manifest is not None
+    return not isinstance(image, ArtifactError)
 
 
 def _resolve_moved_tags(

@@ -112,11 +112,6 @@ def mark_uninspected(image: PluginImage) -> PluginImage:
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
 
-def is_uninspected(image: PluginImage) -> bool:
-    """Return whether an image was pinned without inspecting its contents."""
-    return image.note == _UNINSPECTED_NOTE
-
-
 def _pin_from_reference(reference: str) -> ImageOutcome:
     try:
         image = parse_image(reference)

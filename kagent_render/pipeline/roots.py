@@ -22,8 +22,8 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
     CONFIG_FILE,
-    UNRESOLVED_CONFLICT,
     MemoryFiles,
+    MergeConflictError,
     OutputEntry,
     OutputEntryKind,
     OutputError,
@@ -46,12 +46,7 @@ from kagent_render.sources.git.repository import (
     head_commit,
     read_commit_ids,
 )
-from kagent_render.sources.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
-
-_SPLIT_INDEX_HINT: Final = (
-    "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
-    " `git sparse-checkout reapply --no-sparse-index`"
-)
+from kagent_render.sources.readers import GitIndex, GitRevision, WorkTree
 
 _MAX_NAMED_PROJECTS: Final = 5
 
@@ -242,7 +237,7 @@ def _open_index(base: Path, index: Path | None) -> Reader:
     try:
         return GitIndex(base, index)
     except RepositoryError as error:
-        raise RenderError(str(error), _SPLIT_INDEX_HINT if str(error) == INDEX_UNREADABLE else None) from None
+        raise RenderError(str(error), error.hint) from None
 
 
 def _open_root(
@@ -311,9 +306,9 @@ class GitOutputReader:
         full = f"{self.output}/{path}"
         try:
             return self.reader.read(full)[:limit]
+        except MergeConflictError:
+            return _CONFLICT_MARKER[:limit]
         except ReadError as error:
-            if error.problem == UNRESOLVED_CONFLICT:
-                return _CONFLICT_MARKER[:limit]
             raise OutputError(full, error.problem) from None
 
 

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
     MAX_READ_BYTES,
-    UNRESOLVED_CONFLICT,
     Listing,
+    MergeConflictError,
     Reader,
     ReadError,
     SkippedEntry,
@@ -49,7 +49,10 @@ _OPEN_FLAGS: Final = (
     os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0)
 )
 
-INDEX_UNREADABLE: Final = "the Git index cannot be read"
+_SPLIT_INDEX_HINT: Final = (
+    "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
+    " `git sparse-checkout reapply --no-sparse-index`"
+)
 """Error message for an index that is corrupt or in a format that dulwich does not support."""
 
 _SUBMODULE_MODE: Final = 0o160000
@@ -259,7 +262,7 @@ class GitIndex:
         """Return the content of a file."""
         split_path(path)
         if path in self._conflicts:
-            raise ReadError(path, UNRESOLVED_CONFLICT)
+            raise MergeConflictError(path, "has an unresolved merge conflict")
         if path not in self._entries:
             raise ReadError(path, "is not in the Git index")
         return check_size(path, _read_blob(path, self._entries[path]), limit)
@@ -316,7 +319,7 @@ def _open_index(
         return list(Index(path, object_format=repository.object_format).items())
     except Exception as error:
         # dulwich raises assertions and struct errors for a damaged file.
-        raise RepositoryError(INDEX_UNREADABLE) from error
+        raise RepositoryError("the Git index cannot be read", _SPLIT_INDEX_HINT) from error
 
 
 def _is_safe(path: str) -> bool:

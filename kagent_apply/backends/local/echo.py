@@ -80,5 +80,5 @@ class EchoRunner:
         atespace, _, actor = read_header(context, ACTOR_HEADER).partition("/")
         name = ActorName(atespace, actor)
         if (card := self._cards.get(name)) is None:
-            await abort(context, "UNAVAILABLE", "the actor is not running")
+            await abort(context, "UNAVAILABLE", "the agent is not running")
         return self._actors.setdefault(name, Actor(EchoEngine(), self._directories.data(name), card))

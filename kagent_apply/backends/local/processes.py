@@ -71,7 +71,7 @@ class _Process:
     def report_crash(self, cause: str) -> None:
         """Log why the process ended. Its output may contain secrets, so only name the log file."""
         fields = {"namespace": self.actor.atespace, "actor": self.actor.name, "how": cause, "log": self.log}
-        _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
+        _LOGGER.warning("an agent's process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
 def _launch_supervisor(

@@ -47,7 +47,9 @@ def check_names(names: Collection[str], servers: Sequence[ToolServer]) -> None:
     for name in sorted(set(names) - {*known, *map(str, servers)}):
         near = suggest(name, known)
         hint = f"did you mean `{near}`?" if near else f"use {format_choices(known)}" if known else None
-        raise ConfigError(f"the project has no MCP server named `{printable(name)}`", hint)
+        raise ConfigError(
+            f"the project has no MCP server named `{printable(name)}` (MCP_SERVER_UNKNOWN)", hint
+        )
 
 
 @contextmanager
@@ -90,7 +92,7 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
 
     if not (replacement or server.url):
         hint = f"pass its URL or command with `--mcp {server.name}=...`"
-        raise ConfigError(f"the project does not define the MCP server `{server}`", hint)
+        raise ConfigError(f"the project does not define the MCP server `{server}` (MCP_SERVER_UNKNOWN)", hint)
     headers = {name: value for name, value in server.headers.items() if isinstance(value, str)}
     for name, value in server.headers.items():
         if not isinstance(value, str) and (replacement is None or replacement.keeps_secrets):
@@ -98,7 +100,8 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
                 message = (
                     f"the MCP server `{server}` needs the key `{value.key}` of the Secret `{value.name}`"
                 )
-                raise ConfigError(printable(message), "pass a file that contains it with `--secrets`")
+                hint = "pass a file that contains it with `--secrets`"
+                raise ConfigError(printable(f"{message} (MCP_SECRET_MISSING)"), hint)
             headers[name] = secret.strip()
     params = ServerParams(url=server.url, headers=headers, tls_insecure_skip_verify=not server.verifies_tls)
     sse = server.uses_sse
@@ -111,7 +114,9 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
         reason = error.message
         for text in headers.values():
             reason = reason.replace(text, "[redacted]") if len(text) >= 8 else reason
-        raise ConfigError(printable(reason), advice or "check the server and its URL") from None
+        raise ConfigError(
+            printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the server and its URL"
+        ) from None
     return {it["name"]: PinnedTool(it) for it in found}
 
 

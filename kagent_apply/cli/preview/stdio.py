@@ -10,6 +10,7 @@ import itertools
 import json
 import secrets
 import shlex
+import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -79,10 +80,12 @@ class _Relay:
         async with self._starting:
             if self._connection is None or self._connection.has_ended:
                 await self.close()
+                if not shutil.which(self._command[0], path=self._environment.get("PATH")):
+                    raise self._start_error("MCP_COMMAND_NOT_FOUND", "there is no such program")
                 self._connection = _Connection(StdioProcess(self._command, self._environment, self._log))
                 if problem := await self._connection.open():
                     await self.close()
-                    raise self._start_error(problem)
+                    raise self._start_error(*problem)
             return self._connection
 
     async def close(self) -> None:
@@ -116,7 +119,7 @@ class _Relay:
             json.dumps(await connection.ask(message) | {"id": message["id"]}), media_type="application/json"
         )
 
-    def _start_error(self, problem: str) -> ConfigError:
+    def _start_error(self, reason: str, problem: str) -> ConfigError:
         with suppress(OSError, IndexError):
             problem += f": {self._log.read_text(errors='replace').strip().splitlines()[-1][:300]}"
         for value in self._environment.values():
@@ -124,7 +127,7 @@ class _Relay:
                 problem.replace(value, "[redacted]") if len(value) >= 8 and "/" not in value else problem
             )
         return ConfigError(
-            printable(f"the command for the MCP server `{self._name}` failed: {problem}"),
+            printable(f"the command for the MCP server `{self._name}` failed: {problem} ({reason})"),
             printable(f"check that `{shlex.quote(self._command[0])}` is installed and serves MCP on stdio;")
             + " pass the variables that it needs with `--mcp-env`",
         )
@@ -143,8 +146,8 @@ class _Connection:
         self._printed_garbage = False
         self._timeout: asyncio.Timeout | None = None
 
-    async def open(self) -> str:
-        """Perform the handshake. Return what went wrong, or an empty string."""
+    async def open(self) -> tuple[str, str] | None:
+        """Perform the handshake. If it fails, return a reason code and what went wrong."""
         reader, self._writer = await asyncio.open_connection(sock=self._process.stream, limit=_MAX_LINE_BYTES)
         self._reading = asyncio.create_task(self._read(reader))
         with suppress(TimeoutError):
@@ -153,12 +156,14 @@ class _Connection:
         self._timeout = None
         if "result" in self.greeting:
             self._write({"method": "notifications/initialized"})
-            return ""
+            return None
         if self._printed_garbage:
-            return "its output is not MCP"
+            return "MCP_COMMAND_INVALID_OUTPUT", "its output is not MCP"
         if self.has_ended:
-            return await asyncio.to_thread(self._process.wait)
-        return "it rejected MCP's handshake" if self.greeting else f"no answer in {_START_SECONDS:g} seconds"
+            return "MCP_COMMAND_EXITED", await asyncio.to_thread(self._process.wait)
+        if self.greeting:
+            return "MCP_COMMAND_INVALID_OUTPUT", "it rejected MCP's handshake"
+        return "MCP_COMMAND_TIMED_OUT", f"no answer in {_START_SECONDS:g} seconds"
 
     async def ask(self, request: Json) -> Json:
         """Send a request under a new ID and return the response."""

@@ -40,7 +40,7 @@ _COUNT_TIMEOUT_SECONDS: Final = 1.0
 _INSTANCE_STATES: Final = tuple(state for state in State if state is not State.DELETED)
 
 MAX_PAIR_SERIES: Final = 100
-"""The maximum number of pairs that get their own time series in the `kagent_apply_pair_problem` metric."""
+"""The maximum number of pairs that get their own time series in the `kagent_apply_agent_problem` metric."""
 
 _MAX_REPORTED_LABELS: Final = 200
 _TOKEN_TYPES: Final = {
@@ -325,12 +325,12 @@ def _collect_pair_states(pairs: Sequence[PairStatus]) -> Metric:
 
 def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
     labels = ["namespace", "harness", "agent_template"]
-    family = GaugeMetricFamily(f"{PREFIX}_pair_problem", "1 for an agent that has a problem.", labels=labels)
+    family = GaugeMetricFamily(f"{PREFIX}_agent_problem", "1 for an agent that has a problem.", labels=labels)
     for pair in pairs[:MAX_PAIR_SERIES]:
         family.add_metric([pair.agent.namespace, pair.agent.harness, pair.agent.agent_template], 1)
     yield family
     omitted = GaugeMetricFamily(
-        f"{PREFIX}_pair_problems_left_out", "Agents with a problem that exceed the series limit."
+        f"{PREFIX}_agent_problems_left_out", "Agents with a problem that exceed the series limit."
     )
     omitted.add_metric([], max(0, len(pairs) - MAX_PAIR_SERIES))
     yield omitted

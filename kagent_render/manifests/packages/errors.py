@@ -53,15 +53,15 @@ class Violation(Enum):
     NOT_UTF8 = "has a name that is not UTF-8"
     PATH_TOO_LONG = "has a path over 1,024 bytes or a path segment over 255 bytes"
     GIT_DIRECTORY = "has a path segment that a file system reads as `.git`"
-    DUPLICATE = "is in the archive twice"
+    DUPLICATE = "is listed twice"
     NAME_COLLISION = "differs from another entry in case or Unicode normalization only"
     FILE_AND_DIRECTORY = "is both a file and a directory"
     # Entry types
     SPARSE = "is a sparse file"
     UNSUPPORTED_KIND = "is not a file, a directory or a link"
     # Links
-    LINK_ESCAPES = "links to a path outside the archive"
-    LINK_DANGLING = "links to a path that is not in the archive"
+    LINK_ESCAPES = "links to a path outside the artifact"
+    LINK_DANGLING = "links to a path that is not in the artifact"
     LINK_CYCLE = "is part of a link loop or a link chain that is too long"
     HARD_LINK = "is a hard link that does not point to an earlier file in the archive"
     # Sizes

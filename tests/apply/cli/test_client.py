@@ -108,7 +108,7 @@ def test_json_and_yaml_output(fakes: Fakes) -> None:
 )
 def test_operations_print_new_state(fakes: Fakes, command: str, state: str) -> None:
     shown = call(command, *IN, uuid(1)).out
-    assert shown.splitlines()[2].split() == ["state", state]
+    assert shown.splitlines()[3].split() == ["state", state]
     assert fakes.operations.calls[0][0] == command
 
 

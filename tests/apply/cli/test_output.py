@@ -93,7 +93,7 @@ def test_long_text_wraps_with_indent() -> None:
 def test_no_wrapping_in_pipe_or_wide_terminal(width: int | None) -> None:
     found = make_instance()
     found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 15
-    assert len(format_instance(found, NOW, screen(width)).splitlines()) == 7
+    assert len(format_instance(found, NOW, screen(width)).splitlines()) == 8
 
 
 def test_problems_follow_table_on_terminal() -> None:

@@ -186,10 +186,13 @@ def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        (["--mcp", "cluster=/no/such/program"], "No such file"),
-        (["--mcp", "cluster=sh -c 'echo No config. >&2; exit 3'"], "status 3: No config."),
-        (["--mcp", "cluster=echo hello"], "not MCP"),
-        (["clustre"], "did you mean `cluster`?"),
+        (["--mcp", "cluster=/no/such/program"], "(MCP_COMMAND_NOT_FOUND)"),
+        (
+            ["--mcp", "cluster=sh -c 'echo No config. >&2; exit 3'"],
+            "status 3: No config. (MCP_COMMAND_EXITED)",
+        ),
+        (["--mcp", "cluster=echo hello"], "(MCP_COMMAND_INVALID_OUTPUT)"),
+        (["clustre"], "(MCP_SERVER_UNKNOWN)\n  hint: did you mean `cluster`?"),
     ],
 )
 def test_failed_pin_keeps_the_file(project: Path, arguments: list[str], expected: str) -> None:

@@ -125,7 +125,7 @@ def test_pair_state(serving: str, committed: str, problem: str, state: str) -> N
     states = {name: value(found, "agents", state=name) for name in ("serving", "behind", "not_serving")}
     assert states == dict.fromkeys(states, 0) | {state: 1}
     labels = {"namespace": "team", "harness": "python", "agent_template": "a"}
-    assert value(found, "pair_problem", **labels) == (1 if problem else None)
+    assert value(found, "agent_problem", **labels) == (1 if problem else None)
 
 
 def test_recovered_pair_leaves_no_series() -> None:
@@ -136,15 +136,15 @@ def test_recovered_pair_leaves_no_series() -> None:
     index.listed, index.ref_problem = [pair("a")], ""
     found = scrape(metrics.registry)
     assert value(found, "ref_problem") == 0
-    assert not [name for name, _ in found if name == "kagent_apply_pair_problem"]
+    assert not [name for name, _ in found if name == "kagent_apply_agent_problem"]
 
 
 def test_pair_series_are_limited() -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair(f"a{number}", problem="x") for number in range(3000)])))
     found = scrape(metrics.registry)
-    assert sum(name == "kagent_apply_pair_problem" for name, _ in found) == MAX_PAIR_SERIES
-    assert value(found, "pair_problems_left_out") == 3000 - MAX_PAIR_SERIES
+    assert sum(name == "kagent_apply_agent_problem" for name, _ in found) == MAX_PAIR_SERIES
+    assert value(found, "agent_problems_left_out") == 3000 - MAX_PAIR_SERIES
 
 
 def test_registries_are_independent() -> None:
