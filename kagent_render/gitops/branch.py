@@ -1,7 +1,6 @@
 """Commit rendered output to a separate branch and push it, retrying after concurrent updates.
 
-Trees are written in process for speed. Commits, ref updates and pushes use the `git` program, so that the
-user's signing keys, hooks and credential helpers apply.
+Everything is written by the `git` program, so that the user's signing keys, hooks and credentials apply.
 """
 
 from __future__ import annotations
@@ -495,11 +494,9 @@ class _BranchPublisher:
 
     def _create_commit(self, update: BranchUpdate, parent: str | None) -> str:
         self._progress("Writing the commit")
-        opened = open_repository(self._repository)
-        base = resolve_commit(opened, parent).tree if parent is not None else None
-        tree = write_tree(opened, base, update.changes)
+        tree = write_tree(self._git, parent, update.changes)
         message = format_commit_message(self._source.commit, update.subjects, self._request.message)
-        return write_commit(self._git, tree.decode("ascii"), parent, message)
+        return write_commit(self._git, tree, parent, message)
 
     def _publish(self, new: str | None, local: str | None, remote: str | None) -> str | None:
         """Push if requested, then update the local branch. Return the remote that was updated, if any.

@@ -8,8 +8,9 @@ or deleted.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 
 from kagent_render.artifacts.store import STORE_DIRECTORY
 from kagent_render.common.diagnostics.text import printable
@@ -113,6 +114,7 @@ def plan_branch_update(
     inputs = {run.root.repo_path: run.root.files for run in runs.values() if run.plan.files}
     for project in {*managed, *inputs}:
         changes.update(_copy_server_inputs(branch, project, inputs.get(project)))
+    _check_not_blocked(branch, changes)
     subjects = [f"{owner} removed" for it in abandoned.values() for owner in find_removed_owners(it)]
     subjects += [line for report in reports for line in _describe_changes(report)]
     return BranchUpdate(reports, changes, subjects, blocked=False)
@@ -120,17 +122,25 @@ def plan_branch_update(
 
 def _check_branch(branch: Reader, roots: Sequence[Root]) -> None:
     """Raise an error if the branch has source manifests, or a file or link where output must go."""
-    listing = branch.files(hidden=True)
-    occupied = {*listing.paths, *(entry.path for entry in listing.skipped)}
     for root in roots:
-        if (config := config_path(root.repo_path)) in occupied:
+        directory = output_path(root.repo_path, root.config.output if root.config else "")
+        _check_not_blocked(branch, [f"{directory}/*"])
+        if branch.exists(config := config_path(root.repo_path)):
             raise RenderError(
                 f"the branch contains `{printable(config)}`, so it is not an output branch",
                 "choose another branch; it will be created if it does not exist",
             )
-        directory = output_path(root.repo_path, root.config.output if root.config else "")
-        for path in occupied.intersection(parent_directories(f"{directory}/*")):
-            raise OutputBlockedError(path, "is not a directory on the branch", "remove it from the branch")
+
+
+def _check_not_blocked(branch: Reader, paths: Collection[str]) -> None:
+    """Raise OutputBlockedError if writing files at `paths` would replace an entry of another type."""
+    listing = branch.files(hidden=True)
+    links = {entry.path for entry in listing.skipped}
+    files = links.union(listing.paths)
+    for path in sorted(files.intersection(chain.from_iterable(map(parent_directories, paths)))):
+        raise OutputBlockedError(path, "is not a directory on the branch", "remove it from the branch")
+    for path in sorted(links.union(*map(parent_directories, files)).intersection(paths)):
+        raise OutputBlockedError(path, "is not a regular file on the branch", "remove it from the branch")
 
 
 def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[tuple[str, str]]:

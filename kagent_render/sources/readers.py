@@ -402,10 +402,6 @@ class GitRevision:
             return None
         return str(entry[1].decode("ascii"))
 
-    def subdirectories(self, directory: str) -> list[str]:
-        """Return the names of the directories directly in `directory`, without reading their contents."""
-        return [name for name, entry in self._tree(directory).items() if stat.S_ISDIR(entry[0])]
-
     def _entry(self, path: str) -> _Entry | None:
         split_path(path)
         directory, _, name = path.rpartition("/")

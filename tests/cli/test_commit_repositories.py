@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.gitops.branch import LocalBranch
-from kagent_render.sources.git import writer
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.cli.branches import (
     BRANCH,
     LOCK,
@@ -28,7 +28,7 @@ from tests.cli.branches import (
     read_file,
 )
 from tests.cli.team import write_team
-from tests.sources.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, commit_files, git
 from tests.support import skip_or_fail
 
 pytestmark = pytest.mark.process
@@ -213,34 +213,21 @@ def test_newest_source_wins_among_concurrent_runs(repository: Path) -> None:
     assert git(repository, "fsck", "--strict", "--no-dangling") == ""
 
 
-@pytest.mark.parametrize("objects", [0, 3, 6])
-def test_interrupted_object_write_leaves_branch_intact(
-    repository: Path, objects: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    tip = commit_ok(repository)["new"]
-    edit_and_commit(repository, "You lead.", "You lead them.")
-    written: list[Path] = []
-    write = writer._write_file
-
-    def write_some(directory: Path, path: Path, data: bytes) -> None:
-        if len(written) == objects:
-            raise KeyboardInterrupt
-        written.append(path)
-        write(directory, path, data)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(writer, "_write_file", write_some)
-        interrupted = _interrupted(repository)
-    assert (git(repository, "rev-parse", BRANCH) == tip) is interrupted
-    assert bool(commit_ok(repository)["changed"]) is interrupted
-    assert git(repository, "fsck", "--strict", "--no-dangling") == ""
-
-
-def _interrupted(repository: Path) -> bool:
-    try:
-        return commit(repository).status != 0
-    except KeyboardInterrupt:
-        return True
+@pytest.mark.parametrize(
+    ("path", "problem"),
+    [
+        (f"{LOCK}/notes", "blocks"),
+        (".kagent", "is not a directory"),
+        (f"{BRANCH_CONFIG}/notes", "regular file"),
+    ],
+)
+def test_entry_of_another_type_is_not_replaced(repository: Path, path: str, problem: str) -> None:
+    (repository / "other").mkdir()
+    commit_files(repository / "other", {path: b"mine"})
+    git(repository, "fetch", "--quiet", "other", f"HEAD:refs/heads/{BRANCH}")
+    result = commit(repository)
+    assert (bool(result.status), problem in result.out + result.err) == (True, True), result
+    assert read_file(repository, path) == "mine"
 
 
 def test_sigkill_leaves_repository_consistent(repository: Path) -> None:
