@@ -110,17 +110,17 @@ class Buildah:
             skip_or_fail("no `buildah` on PATH")
         (directory / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
         (directory / "registries.conf").write_text("")
+        storage = f"--root={directory}/root", f"--runroot={directory}/run", "--storage-driver=vfs"
+        self.command = [str(self._program), *storage, f"--registries-conf={directory}/registries.conf"]
 
     def __call__(self, *args: str) -> str:
         """Run a command and return its last line of output."""
-        storage = "--root", f"{self._directory}/root", "--runroot", f"{self._directory}/run"
         done = subprocess.run(
-            [str(self._program), *storage, "--storage-driver", "vfs", "--registries-conf",
-             f"{self._directory}/registries.conf", *args],
+            [*self.command, *args],
             env={"PATH": os.environ["PATH"], "HOME": str(self._directory), "TMPDIR": str(self._directory)},
             capture_output=True,
             text=True,
-        )  # fmt: skip
+        )
         if done.returncode:
             skip_or_fail(f"buildah {' '.join(args)}: {done.stderr[-2000:]}")
         return done.stdout.strip().rpartition("\n")[2]
