@@ -68,6 +68,7 @@ runs:
       PULL_LABEL_ADDED: ${{ github.event.action == 'labeled' && github.event.label.name || '' }}
       PULL_LABELED_BY: ${{ github.event.sender.login }}
       PULL_AUTHOR: ${{ github.event.pull_request.user.login }}
+      PULL_RETARGETED: ${{ github.event.changes.base != null }}
       INPUT_COMMENT: ${{ inputs.comment }}
       COMMENT_AUTHOR: ${{ inputs.comment-author }}
       GH_TOKEN: ${{ inputs.token }}

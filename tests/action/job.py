@@ -149,6 +149,7 @@ _INPUTS = {
     "INPUT_APPROVAL_LABEL": "approved",
     "PULL_LABEL_ADDED": "",
     "PULL_LABELED_BY": "reviewer",
+    "PULL_RETARGETED": "false",
     "PULL_AUTHOR": "author",
     "INPUT_COMMENT": "true",
     "COMMENT_AUTHOR": "github-actions[bot]",

@@ -37,6 +37,17 @@ def method(call: list[str]) -> str:
     return call[call.index("--method") + 1] if "--method" in call else "GET"
 
 
+@pytest.mark.parametrize(("target", "status"), [("main", 0), ("start", 2)])
+def test_retargeted_pull_request_needs_a_merge_with_its_new_target(
+    job: Job, target: str, status: int
+) -> None:
+    base = git(job.checkout, "rev-parse", target)
+    assert (
+        job.run("review", PULL_RETARGETED="true", BASE_COMMIT=base, INPUT_COMMENT="false").returncode
+        == status
+    )
+
+
 def test_review_replaces_check_with_output_branch(job: Job) -> None:
     git(job.checkout, "rm", "--quiet", "-r", "rendered")
     commit(job.checkout, "sources")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -105,6 +107,9 @@ def test_shows_hook_commands() -> None:
 def test_workflow_has_minimal_permissions_and_pinned_actions(text: str) -> None:
     workflow = yaml.safe_load(text)
     assert "pull_request_target" not in text
+    assert {"synchronize", "labeled", "edited"} <= set(
+        workflow[True]["pull_request"]["types"]
+    )  # `on` is True
     (job,) = workflow["jobs"].values()
     assert set(workflow["permissions"]) <= {"contents"}
     assert job.get("permissions", workflow["permissions"])["contents"] == "read"
@@ -147,15 +152,27 @@ def test_github_format_example_prints_annotations(root: Path) -> None:
     assert output.startswith("::error file=agents/assistant.yaml,")
 
 
-def test_gitlab_job_writes_report_and_fails(root: Path) -> None:
+@pytest.mark.process
+def test_gitlab_job_needs_current_output_and_approval(root: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
-    report, check = job["script"]
-    program, target = report.removesuffix(" || true").split(" > ")
-    assert target == job["artifacts"]["reports"]["codequality"]
-    status, output = run_command(program, root)
-    assert status == 1
-    assert '"check_name": "LockStale"' in output
-    assert run_command(check, root)[0] == 1
+
+    def status(approved: str) -> int:
+        variables = {
+            "CI_MERGE_REQUEST_DIFF_BASE_SHA": "HEAD~1",
+            "CI_COMMIT_SHA": "new",
+            "APPROVED_COMMIT": approved,
+        }
+        variables["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        command = ["sh", "-ec", "\n".join(job["script"])]
+        return subprocess.run(command, cwd=root, env=os.environ | variables, capture_output=True).returncode
+
+    assert status("new") == 1
+    assert '"check_name": "LockStale"' in (root / job["artifacts"]["reports"]["codequality"]).read_text()
+    template = root / "agents/assistant.yaml"
+    template.write_text(template.read_text().replace("model-credentials", "admin-credentials"))
+    for command in ("kagent-render render", "git add .", "git commit --quiet --message wider"):
+        assert run_command(command, root)[0] == 0
+    assert (status("old"), status("new")) == (1, 0)
 
 
 def test_lists_formats_with_limits() -> None:
