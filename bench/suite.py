@@ -20,6 +20,7 @@ from bench.repositories import write_repository
 from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
+from tests.api_server import ApiServer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -222,18 +223,29 @@ def revisions(directory: Path, size: Size) -> Iterator[Result]:
     """Measure the first load of the revision index and an incremental update."""
     repository = make_repository(directory, size.templates, v1=size.v1)
     repository.kagent("render")
-    repository.commit()
-    for label, subject, budget in (
-        ("first", committed_revisions.first_load(repository, directory), committed_revisions.FIRST_BUDGET),
-        (
-            "one changed",
-            committed_revisions.poll_after_one_change(repository, directory),
-            committed_revisions.POLL_BUDGET,
-        ),
+    yield from _revisions("index", repository, committed_revisions.git_source(repository), directory, size)
+
+
+def cluster(directory: Path, size: Size) -> Iterator[Result]:
+    """Repeat `revisions` with objects in a real kube-apiserver, as `serve --cluster` reads them."""
+    repository = make_repository(directory, size.templates, v1=True)
+    repository.kagent("render")
+    with ApiServer() as server:
+        source = committed_revisions.cluster_source(repository, server)
+        yield from _revisions("cluster", repository, source, directory, size)
+
+
+def _revisions(
+    name: str, repository: Repository, source: committed_revisions.Source, directory: Path, size: Size
+) -> Iterator[Result]:
+    for label, timer, budget in (
+        ("first", committed_revisions.first_load, committed_revisions.FIRST_BUDGET),
+        ("one changed", committed_revisions.poll_after_one_change, committed_revisions.POLL_BUDGET),
     ):
+        subject = timer(repository, source, directory)
         ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
         yield ratio_result(
-            f"index of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
+            f"{name} of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
         )
 
 
@@ -284,6 +296,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "yaml": yaml,
     "git": git,
     "revisions": revisions,
+    "cluster": cluster,
     "agents": agents,
     "store": store,
     "run": first_reply,
