@@ -1,5 +1,6 @@
 # Needs Python 3.11 or newer, git and make. Everything else is installed into .venv.
-PYTHON ?= $(shell command -v python3.11 || command -v python3)
+# macOS's own python3 is too old, so versioned names come first.
+PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 BIN := .venv/bin
 INSTALL := $(BIN)/uv pip install --quiet --python .venv --no-deps
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.

@@ -22,6 +22,10 @@ REPOSITORY = TESTS.parent
 _GO_ENVIRONMENT = {**os.environ, "CGO_ENABLED": "0"}
 """Copied before the tests change XDG_CACHE_HOME, so that Go uses the cache that `.ci/install` filled."""
 
+LINUX_ONLY = pytest.mark.skipif(
+    sys.platform != "linux", reason="needs /dev/full or file names that are not UTF-8"
+)
+
 
 def skip_or_fail(reason: str) -> None:
     """Skip the test because a dependency is missing. In CI, fail instead."""

@@ -14,7 +14,7 @@ import pytest
 from tests.cli.team import MEMBER, edit
 from tests.running import run, tree
 from tests.sources.git_repositories import git
-from tests.support import skip_or_fail
+from tests.support import LINUX_ONLY, skip_or_fail
 
 EXTRA = MEMBER.format("extra")
 CIPHERTEXT = "ENC[AES256_GCM,data:YWJj,iv:YWJj,tag:YWJj,type:str]"
@@ -68,7 +68,9 @@ HIDE: dict[str, Callable[[Path], object]] = {
 }
 
 
-@pytest.mark.parametrize("how", HIDE)
+@pytest.mark.parametrize(
+    "how", [pytest.param(it, marks=LINUX_ONLY) if "Latin-1" in it else it for it in HIDE]
+)
 def test_unread_source_keeps_its_agent_until_excluded(project: Path, how: str) -> None:
     before = tree(project / "rendered")
     HIDE[how](project / "more/extra.yaml")

@@ -37,7 +37,7 @@ def run_command(command: str, directory: Path) -> tuple[int, str]:
     if arguments[0] == "kagent-render":
         done = run(*arguments[1:], cwd=directory)
         return done.status, done.out + done.err
-    assert arguments[0] in ("git", "perl", "sed")
+    assert arguments[0] in ("git", "perl")
     other = subprocess.run(arguments, cwd=directory, env=_GIT, capture_output=True, text=True)
     return other.returncode, other.stdout + other.stderr
 

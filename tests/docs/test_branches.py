@@ -68,7 +68,7 @@ def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
         "kagent-render init . && kagent-render render && git init -q -b main && git add . && git commit -qm 1"
     )
     for branch, edit in (("topic", "s/gpt-6.1-terra/gpt-6.2-sol/"), ("main", "s/Say so/Say it/")):
-        shell(f"git checkout -q -B {branch} && sed -i '{edit}' agents/assistant.yaml")
+        shell(f"git checkout -q -B {branch} && perl -pi -e '{edit}' agents/assistant.yaml")
         shell(f"kagent-render render && git add . && git commit -qm {branch}")
         if branch == "topic":
             shell("git checkout -q main 2>/dev/null || true; git reset -q --hard HEAD")

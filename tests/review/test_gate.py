@@ -13,6 +13,7 @@ from tests.cli.team import CONFIG
 from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.sources.git_repositories import git
+from tests.support import LINUX_ONLY
 
 
 @pytest.fixture(scope="module")
@@ -87,6 +88,7 @@ def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
     assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
 
 
+@LINUX_ONLY
 def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
     pull.delete("rendered/**/*.*")
     (pull.root / "rendered" / os.fsdecode(b"\xff.yaml")).write_text("kind: Pod\n")

@@ -20,7 +20,7 @@ from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntry
 from kagent_render.pipeline.disk import DiskOutput, lock_output
 from kagent_render.pipeline.sync import compare_output, write_plan
 from tests.compiler.output.outputs import AFTER, BEFORE, find_inconsistencies, plan_of
-from tests.support import REPOSITORY
+from tests.support import LINUX_ONLY, REPOSITORY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -168,6 +168,7 @@ def test_entry_kinds(tmp_path: Path, output: DiskOutput) -> None:
     ]
 
 
+@LINUX_ONLY
 def test_non_utf8_name_is_displayable(tmp_path: Path, output: DiskOutput) -> None:
     (tmp_path / "rendered").mkdir()
     (tmp_path / "rendered" / os.fsdecode(b"\xff.yaml")).write_bytes(b"")

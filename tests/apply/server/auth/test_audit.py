@@ -26,6 +26,7 @@ from kagent_apply.server.auth.audit import (
 )
 from kagent_apply.server.auth.model import Caller, Verb
 from tests.apply.server.auth.helpers import WarningLog
+from tests.support import LINUX_ONLY
 
 STARTED = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
 
@@ -201,6 +202,7 @@ def test_partial_line_is_terminated_on_open(path: Path) -> None:
     assert json.loads(path.read_text().splitlines()[1])["target"] == "1"
 
 
+@LINUX_ONLY
 def test_write_to_full_device_does_not_raise() -> None:
     warnings = WarningLog()
     log = AuditLog(lambda: os.open("/dev/full", os.O_WRONLY), warnings)
