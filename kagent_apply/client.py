@@ -438,11 +438,8 @@ class Client:
         request.page.limit = min(_PAGE_SIZE, limit or _PAGE_SIZE)
         response = self._call(request, response_type)
         merged: Any = response
-        items, seen = getattr(merged, field), set()
+        items = getattr(merged, field)
         while (token := merged.page.next_page_token) and (not limit or len(items) < limit):
-            if token in seen:
-                raise RequestError("the server returned the same page twice", "please report this bug")
-            seen.add(token)
             request.page.page_token = token
             request.page.limit = min(_PAGE_SIZE, limit - len(items)) if limit else _PAGE_SIZE
             following: Any = self._call(request, response_type)

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from difflib import get_close_matches
 from pathlib import Path
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -17,6 +16,10 @@ from kagent_apply.cli.output import Screen, format_checkpoints, format_instances
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import suggest
+
+if TYPE_CHECKING:
+    from kagent_apply.cli.run import Development
 
 _USAGE: Final = {
     "/reload": "/reload",
@@ -40,27 +43,6 @@ def is_command(line: str) -> bool:
     return word is not None and (word[0] in _USAGE or not Path(word[0]).exists())
 
 
-class Development(Protocol):
-    """The agent's source files, which only `kagent-apply run` has. Methods take the ID of an instance."""
-
-    def has_new_edits(self, instance_id: str) -> bool:
-        """Return whether files were edited since the last call, so that they differ from the instance."""
-
-    def reload(self, instance_id: str) -> bool:
-        """Apply the edits to the instance, and return whether there were any."""
-
-    def describe_tools(self, instance_id: str) -> Iterator[str]:
-        """Yield lines that list the agent's tools, skills and sub-agents."""
-
-    def save_test(self, instance_id: str, name: str) -> str:
-        """Write the conversation as a test case, and return the file's path."""
-
-
-def _closest_command(word: str) -> str | None:
-    swapped_letters = (it for it in _USAGE if sorted(it) == sorted(word))
-    return next(iter([*get_close_matches(word.lower(), _USAGE, cutoff=0.75), *swapped_letters]), None)
-
-
 @dataclass(slots=True)
 class ChatCommands:
     """Runs the commands of one chat. `latest` is the ID of the checkpoint that `/checkpoint` saved last."""
@@ -78,11 +60,11 @@ class ChatCommands:
             ConfigError: The command is misspelled, or its arguments are wrong or ambiguous.
             RequestError: The server rejected a request.
         """
+        target = instance_id
         match words := line.split():
             case ["/help"]:
                 _note(f"Commands: {', '.join(_USAGE.values())}")
                 _note("To leave, type /exit or press Ctrl-D.")
-                return instance_id
             case ["/reload"]:
                 changed = self._require_development("/reload").reload(instance_id)
                 _note(
@@ -90,23 +72,18 @@ class ChatCommands:
                     if changed
                     else "Nothing has changed."
                 )
-                return instance_id
             case ["/tools"]:
                 for text in self._require_development("/tools").describe_tools(instance_id):
                     _note(text)
-                return instance_id
             case ["/save-test", *title] if title:
                 path = self._require_development("/save-test").save_test(instance_id, " ".join(title))
                 _note(f"Saved {path}. Check its tool results for private data, then run `kagent-apply test`.")
-                return instance_id
             case ["/list"]:
                 self._list(instance_id)
-                return instance_id
             case ["/checkpoint"]:
                 self.latest = self.client.create_checkpoint(self.namespace, instance_id).id
                 _note(f"Saved checkpoint {self.latest}.")
                 _note(f"To return to this point: /fork {self.latest[-8:]}")
-                return instance_id
             case ["/fork"]:
                 target = self._fork(
                     self.latest or self.client.create_checkpoint(self.namespace, instance_id).id
@@ -116,13 +93,10 @@ class ChatCommands:
             case ["/switch", name]:
                 target = self.client.get(*self._resolve(resolve_instance, name)).id
                 _note(f"Switched to instance {target}.")
-            case [word, *_] if word not in _USAGE:
-                near = _closest_command(word)
-                hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send it"
-                raise ConfigError(f"unknown command `{printable(word)}`", hint)
             case _:
-                raise ConfigError(f"wrong number of arguments for `{words[0]}`", f"type `{_USAGE[words[0]]}`")
-        _note(f"To go back to the previous conversation: /switch {instance_id[-8:]}")
+                raise _usage_error(words[0])
+        if target != instance_id:
+            _note(f"To go back to the previous conversation: /switch {instance_id[-8:]}")
         return target
 
     def _require_development(self, command: str) -> Development:
@@ -151,6 +125,14 @@ class ChatCommands:
             if error.reason in ("INSTANCE_NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
                 error.hint = "type `/list` to see the IDs"
             raise
+
+
+def _usage_error(word: str) -> ConfigError:
+    if word in _USAGE:
+        return ConfigError(f"wrong number of arguments for `{word}`", f"type `{_USAGE[word]}`")
+    near = suggest(word.lower(), _USAGE, cutoff=0.65)
+    hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send it"
+    return ConfigError(f"unknown command `{printable(word)}`", hint)
 
 
 def _note(text: str) -> None:

@@ -113,24 +113,15 @@ def print_instance(context: ClientContext, instance: AgentInstance) -> None:
 
 @client_command("list")
 @click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
-@click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
 @click.option("--outdated", is_flag=True, help="List only those of an earlier revision or a removed agent.")
 @limit_option
 def list_instances(
-    context: ClientContext,
-    all_namespaces: bool,
-    labels: tuple[str, ...],
-    all_creators: bool,
-    outdated: bool,
-    limit: int,
+    context: ClientContext, all_namespaces: bool, all_creators: bool, outdated: bool, limit: int
 ) -> None:
     """List your instances, sorted by namespace and ID."""
     namespace = "" if all_namespaces else context.namespace
-    selector = _parse_labels(labels)
-    response = context.client.list_instances(
-        namespace, labels=selector, all_creators=all_creators, limit=limit
-    )
+    response = context.client.list_instances(namespace, all_creators=all_creators, limit=limit)
     notes = find_outdated(context.client, namespace, response.agent_instances)
     if outdated:
         kept = [it for it in response.agent_instances if it.id in notes]
@@ -142,18 +133,6 @@ def list_instances(
     context.print_response(response, table)
     empty_message = "no instances found" if all_creators else "you have no matching instances"
     context.print_list_notes(instances, response.page.next_page_token, empty_message)
-
-
-def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
-    labels: dict[str, str] = {}
-    for label in (part for argument in arguments for part in argument.split(",")):
-        key, equals, value = label.partition("=")
-        if not key or not equals:
-            raise click.UsageError(f"`{label}` in `--label` is not `KEY=VALUE`")
-        if key in labels:
-            raise click.UsageError(f"`--label` has the key `{key}` twice")
-        labels[key] = value
-    return labels
 
 
 @client_command("revisions")

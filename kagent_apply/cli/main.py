@@ -77,29 +77,6 @@ _LOCATIONS: Final = {
 # These commands are not clients of a separate server, so their work ends when they exit.
 _LOCAL_COMMANDS: Final = ("run", "tools", "test", "serve", "doctor", "conformance")
 
-_EXTRA_PACKAGES: Final = (
-    "a2a",
-    "alembic",
-    "cryptography",
-    "google.rpc",
-    "grpc",
-    "grpc_health",
-    "grpc_reflection",
-    "httpx2",
-    "jwt",
-    "kubernetes",
-    "mcp",
-    "opentelemetry",
-    "prometheus_client",
-    "prompt_toolkit",
-    "psycopg",
-    "pydantic_ai",
-    "pydantic_evals",
-    "sqlalchemy",
-    "starlette",
-    "uvicorn",
-)
-
 completion = completion_command("kagent-apply")
 
 
@@ -140,16 +117,11 @@ def main() -> None:
         try:
             sys.exit(program(prog_name="kagent-apply", standalone_mode=False))
         except ModuleNotFoundError as error:
-            if not is_extra_module(error.name or ""):
+            if (error.name or "kagent_").startswith("kagent_"):
                 raise
             message = f"this command requires `{error.name}`, which is part of the `apply` extra"
             hint = "in the kagent-gitops clone, run `uv tool install '.[apply]'` or `pip install '.[apply]'`"
             raise ConfigError(message, hint) from None
-
-
-def is_extra_module(module: str) -> bool:
-    """Return whether a module is installed by the `apply` extra."""
-    return any(module == name or module.startswith(f"{name}.") for name in _EXTRA_PACKAGES)
 
 
 if __name__ == "__main__":

@@ -87,17 +87,8 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
 
 def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
     """Do the same as `resolve_instance`, but also accept the ID of a deleted instance with checkpoints."""
-    try:
-        return resolve_instance(client, namespace, name)
-    except RequestError as error:
-        if error.reason != "INSTANCE_NOT_FOUND":
-            raise
-        saved = {
-            (it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints
-        }
-        if found := _match_one(name, saved, "instances"):
-            return found
-        raise
+    saved = {(it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints}
+    return _match_one(name, saved, "instances") or resolve_instance(client, namespace, name)
 
 
 def resolve_checkpoint(client: Client, namespace: str, name: str) -> tuple[str, str]:

@@ -72,7 +72,7 @@ def _instance_row(instance: api.AgentInstance, now: datetime, *, creators: bool)
         Cell(_shorten_revision(instance.prepared_revision), "dim"),
         _state_cell(instance),
         *([Cell(instance.creator)] if creators else []),
-        Cell(format_age(_to_datetime(instance.created_at), now)),
+        Cell(format_age(instance.created_at, now)),
     ]
 
 
@@ -90,8 +90,8 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
             ("revision", Cell(instance.prepared_revision)),
             ("address", Cell(instance.a2a_authority)),
             *(("" if number else "labels", Cell(label)) for number, label in enumerate(labels)),
-            ("created", Cell(format_time(_to_datetime(instance.created_at), now))),
-            ("updated", Cell(format_time(_to_datetime(instance.updated_at), now))),
+            ("created", Cell(format_time(instance.created_at, now))),
+            ("updated", Cell(format_time(instance.updated_at, now))),
         ],
         screen,
     )
@@ -114,7 +114,7 @@ def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
             [
                 Cell(task.id[-8:] if screen.width else task.id, "dim"),
                 Cell(state, _STATE_STYLES.get(state, "")),
-                Cell(format_age(_to_datetime(task.status.timestamp), now)),
+                Cell(format_age(task.status.timestamp, now)),
                 Cell(f"{tokens:,}" if (tokens := read_usage(task.metadata).total["totalTokens"]) else "-"),
                 Cell(_excerpt(message, width)),
                 Cell(_excerpt(lost + (error or reply), width)),
@@ -142,7 +142,7 @@ def format_checkpoints(checkpoints: Sequence[Checkpoint], now: datetime, screen:
             Cell(checkpoint.namespace),
             Cell(checkpoint.agent_instance_id[start:]),
             Cell(checkpoint.head_task_id[start:] or "none", "dim"),
-            Cell(format_age(_to_datetime(checkpoint.created_at), now)),
+            Cell(format_age(checkpoint.created_at, now)),
         ]
         for checkpoint in checkpoints
     ]
@@ -157,7 +157,7 @@ def format_checkpoint(checkpoint: Checkpoint, now: datetime, screen: Screen) -> 
             ("namespace", Cell(checkpoint.namespace)),
             ("instance", Cell(checkpoint.agent_instance_id)),
             ("last task", Cell(checkpoint.head_task_id or "none")),
-            ("created", Cell(format_time(_to_datetime(checkpoint.created_at), now))),
+            ("created", Cell(format_time(checkpoint.created_at, now))),
         ],
         screen,
     )
@@ -169,7 +169,7 @@ def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, scree
         [
             Cell(share.id),
             Cell(_format_permission(share.permission)),
-            Cell(format_age(_to_datetime(share.created_at), now)),
+            Cell(format_age(share.created_at, now)),
         ]
         for share in shares
     ]
@@ -193,7 +193,7 @@ def format_share(share: api.AgentInstanceShare, token: str, now: datetime, scree
             ("id", Cell(share.id)),
             ("instance", Cell(share.agent_instance_id)),
             ("permission", Cell(_format_permission(share.permission))),
-            ("created", Cell(format_time(_to_datetime(share.created_at), now))),
+            ("created", Cell(format_time(share.created_at, now))),
             ("token", Cell(token, "yellow")),
         ],
         screen,
@@ -217,7 +217,8 @@ def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
 
 
 def _format_problem(name: str, problem: str, screen: Screen) -> str:
-    return f"\n{_format_cell(Cell(name, 'red'), screen)}\n{_format_paragraph(Cell(problem), screen)}"
+    lines = wrap(printable(problem), screen.width or 80, initial_indent=_GAP, subsequent_indent=_GAP)
+    return "\n".join(["", _format_cell(Cell(name, "red"), screen), *lines])
 
 
 def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:
@@ -256,15 +257,7 @@ def _format_failure(instance: api.AgentInstance) -> str:
 
 
 def _format_permission(permission: int) -> str:
-    names = {
-        api.AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY: "read-only",
-        api.AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE: "read-write",
-    }
-    return names.get(permission, _UNKNOWN)  # type: ignore[call-overload, no-any-return, unused-ignore]
-
-
-def _to_datetime(stamp: Timestamp) -> datetime:
-    return stamp.ToDatetime(tzinfo=UTC)
+    return "read-write" if permission == api.AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE else "read-only"
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,32 +295,10 @@ def format_table(
 
 
 def _format_fields(fields: Sequence[tuple[str, Cell]], screen: Screen) -> str:
-    """Format `name value` lines, omitting empty values.
-
-    If a value cannot be wrapped to fit beside its name, it is printed below the name.
-    """
-    fields = [(name, cell) for name, cell in fields if cell.text]
-    indent = max((len(name) for name, _ in fields), default=0) + len(_GAP)
-    output = []
-    for name, cell in fields:
-        label, lines = _format_cell(Cell(name, "bold"), screen, indent), _wrap_cell(cell, screen, indent)
-        if screen.width is not None and any(indent + _width(line) > screen.width for line in lines):
-            output += [label.rstrip(), _format_paragraph(cell, screen)]
-        else:
-            output.append(label + f"\n{' ' * indent}".join(_format_cell(line, screen) for line in lines))
-    return "\n".join(line.rstrip() for line in output if line)
-
-
-def _format_paragraph(cell: Cell, screen: Screen) -> str:
-    return "\n".join(_GAP + _format_cell(line, screen) for line in _wrap_cell(cell, screen, len(_GAP)))
-
-
-def _wrap_cell(cell: Cell, screen: Screen, indent: int) -> list[Cell]:
-    if screen.width is None or indent + _width(cell) <= screen.width:
-        return [cell]
-    width = max(screen.width - indent, 1)
-    lines = wrap(printable(cell.text), width, break_long_words=False, break_on_hyphens=False)
-    return [Cell(line, cell.style) for line in lines]
+    """Format `name value` lines, omitting empty values."""
+    width = max(len(name) for name, _ in fields) + len(_GAP)
+    shown = ((Cell(name, "bold"), value) for name, value in fields if value.text)
+    return "\n".join(_format_cell(name, screen, width) + _format_cell(value, screen) for name, value in shown)
 
 
 def _format_cell(cell: Cell, screen: Screen, width: int = 0) -> str:
@@ -340,18 +311,18 @@ def _width(cell: Cell) -> int:
     return cell_len(printable(cell.text))
 
 
-def format_age(then: datetime, now: datetime) -> str:
+def format_age(then: Timestamp, now: datetime) -> str:
     """Format the elapsed time in its largest unit, such as `45s`, `3m`, `2h` or `5d`."""
-    seconds = max(0, int((now - then).total_seconds()))
+    seconds = max(0, int((now - then.ToDatetime(UTC)).total_seconds()))
     for size, unit in _UNITS:
         if seconds >= size:
             return f"{seconds // size}{unit}"
     return f"{seconds}s"
 
 
-def format_time(then: datetime, now: datetime) -> str:
+def format_time(then: Timestamp, now: datetime) -> str:
     """Format a UTC time followed by its age."""
-    return f"{then:%Y-%m-%d %H:%M:%S} UTC, {format_age(then, now)} ago"
+    return f"{then.ToDatetime(UTC):%Y-%m-%d %H:%M:%S} UTC, {format_age(then, now)} ago"
 
 
 def serialize_response(response: Message, output: str) -> str:

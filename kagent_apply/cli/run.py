@@ -225,7 +225,7 @@ def command(
             output,
             shlex.join([*again, "-m"]),
             conversation.switch_to,
-            _Development(workspace, pair, session, servers, secrets),
+            Development(workspace, pair, session, servers, secrets),
         )
         converse(terminal, message)
         if message is None and sys.stdin.isatty():
@@ -233,8 +233,8 @@ def command(
 
 
 @dataclass(slots=True)
-class _Development:
-    """Gives the chat's commands access to the working tree."""
+class Development:
+    """Gives the chat's commands access to the working tree. Methods take the ID of an instance."""
 
     workspace: Workspace
     pair: str
@@ -243,6 +243,7 @@ class _Development:
     secrets: Path | None
 
     def has_new_edits(self, instance_id: str) -> bool:
+        """Return whether files were edited since the last call, so that they differ from the instance."""
         if not self.workspace.has_edits():
             return False
         try:
@@ -252,6 +253,7 @@ class _Development:
             return True  # `/reload` shows the error.
 
     def reload(self, instance_id: str) -> bool:
+        """Apply the edits to the instance, and return whether there were any."""
         self._compile()
         self.workspace.report_warnings(self.pair)
         before, revision = self._revision_of(instance_id), self.workspace.revision(self.pair)
@@ -259,6 +261,7 @@ class _Development:
         return before != revision.revision
 
     def describe_tools(self, instance_id: str) -> Iterator[str]:
+        """Yield lines that list the agent's tools, skills and sub-agents."""
         from kagent_apply.backends.local.secrets import Secrets, read_secrets
 
         self._compile()
@@ -268,6 +271,7 @@ class _Development:
             yield "This list includes your edits. Type /reload to apply them."
 
     def save_test(self, instance_id: str, name: str) -> str:
+        """Write the conversation as a test case, and return the file's path."""
         from kagent_apply.cli.testing.records import save_case
 
         client, instance = self.session.client, (self.session.instance.namespace, instance_id)

@@ -27,8 +27,6 @@ from kagent_render.common.console import (
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.diagnostics.text import printable
 
-_MAX_CONFIG_BYTES: Final = 1 << 20
-
 _LOGGER: Final = logging.getLogger(__name__)
 
 _MARKS: Final = {"ok": ("✓", "green"), "failed": ("✗", "red"), "skipped": ("?", "yellow")}
@@ -134,16 +132,9 @@ def _load_settings(config: Path | None, flags: dict[str, Any]) -> Settings:
 
 def _read_config_file(path: Path) -> ConfigFile:
     try:
-        with path.open("rb") as file:
-            data = file.read(_MAX_CONFIG_BYTES + 1)
+        return ConfigFile(str(path), path.read_text(errors="replace"))
     except OSError as error:
         raise ConfigError(f"cannot read `{path}`: {describe_os_error(error)}", "check `--config`") from None
-    if len(data) > _MAX_CONFIG_BYTES:
-        raise ConfigError(f"`{path}` is larger than 1 MiB", "check that `--config` names the right file")
-    try:
-        return ConfigFile(str(path), data.decode())
-    except UnicodeDecodeError:
-        raise ConfigError(f"`{path}` is not UTF-8", "save the file as UTF-8") from None
 
 
 def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> None:

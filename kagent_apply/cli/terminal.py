@@ -9,14 +9,14 @@ import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.cli import approvals
-from kagent_apply.cli.chat_commands import ChatCommands, Development, is_command
+from kagent_apply.cli.chat_commands import ChatCommands, is_command
 from kagent_apply.cli.output import Screen, describe_kind, format_task_state, format_tokens, serialize_values
 from kagent_apply.cli.views import MarkdownView, PlainView, View, sanitize
 from kagent_apply.client import Client
@@ -35,6 +35,9 @@ from kagent_runtime.protocol import (
     reply_text,
 )
 from kagent_runtime.usage import read_usage
+
+if TYPE_CHECKING:
+    from kagent_apply.cli.run import Development
 
 _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "failed": ("✗", "red")}
 _RECENT_TURNS: Final = 3

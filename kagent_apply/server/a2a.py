@@ -19,7 +19,7 @@ from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import FieldViolation, Reason, StatusCode
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.a2a_access import ConversationAccess
-from kagent_apply.server.auth.policy import SharedAction
+from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
 from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
 from kagent_apply.server.rpc import RpcContext, RpcMethod
@@ -127,7 +127,7 @@ class A2AHandlers:
         also works for a finished task.
         """
         after = _replay_position(call)
-        instance = await self._authorize(call, request.tenant, SharedAction.SUBSCRIBE)
+        instance = await self._authorize(call, request.tenant, Verb.GET)
         async with aclosing(self.conversations.follow(instance, request.id, after=after)) as events:
             async for event in events:
                 if after is None and event.task.status.state in TERMINAL_STATES:
@@ -137,7 +137,7 @@ class A2AHandlers:
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
         """Return a task's current state and, if the extension is requested, its turn of the transcript."""
         _check_history_length(request.history_length)
-        instance = await self._authorize(call, request.tenant, SharedAction.GET)
+        instance = await self._authorize(call, request.tenant, Verb.GET)
         task = await self.conversations.get(instance, request.id)
         if any(TRANSCRIPT_EXTENSION in it for it in call.incoming.header_values("a2a-extensions")):
             # As text, because protobuf would turn the integers in tool arguments into floats.
@@ -148,17 +148,17 @@ class A2AHandlers:
 
     async def list(self, request: a2a.ListTasksRequest, call: RpcContext) -> a2a.ListTasksResponse:
         """Return a page of tasks, newest first."""
-        instance = await self._authorize(call, request.tenant, SharedAction.LIST)
+        instance = await self._authorize(call, request.tenant, Verb.GET)
         return await self.conversations.list_tasks(instance, request)
 
     async def cancel(self, request: a2a.CancelTaskRequest, call: RpcContext) -> a2a.Task:
         """Cancel a task and return it once it has stopped."""
-        instance = await self._authorize(call, request.tenant, SharedAction.CANCEL)
+        instance = await self._authorize(call, request.tenant, Verb.UPDATE)
         return await self.conversations.cancel(instance, request.id)
 
     async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
         """Return the instance's A2A agent card, which describes the agent and how to reach it."""
-        instance = await self._authorize(call, request.tenant, SharedAction.GET)
+        instance = await self._authorize(call, request.tenant, Verb.GET)
         return self.endpoint.card(await self.conversations.card(instance), instance)
 
     async def _submit(self, request: a2a.SendMessageRequest, call: RpcContext) -> tuple[Instance, a2a.Task]:
@@ -166,7 +166,7 @@ class A2AHandlers:
         if request.configuration.task_push_notification_config.url:
             raise RpcError(_NO_PUSH)
         call.request_id = request.message.message_id
-        instance = await self._authorize(call, request.tenant, SharedAction.SEND)
+        instance = await self._authorize(call, request.tenant, Verb.UPDATE)
         if request.message.task_id and call.caller:  # The transcript shows who approved a call.
             request.message.metadata[SENDER_KEY] = call.caller.subject
         refusal = None
@@ -179,12 +179,12 @@ class A2AHandlers:
                 refusal = error  # A repeated message starts no turn, so it is still answered.
         return instance, await self.conversations.send(instance, request.message, refusal=refusal)
 
-    async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
+    async def _authorize(self, call: RpcContext, tenant: str, verb: Verb) -> Instance:
         if any(
             text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")
         ):
             raise RpcError(_WRONG_VERSION)
-        return await self.access.authorize(call, tenant, action)
+        return await self.access.authorize(call, tenant, verb)
 
 
 def _update(call: RpcContext, instance: Instance) -> Instance:

@@ -12,7 +12,6 @@ from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import Instance, InstanceName, Permission, Share, State, share_digest
 from kagent_apply.model.requests import parse_instance_name
 from kagent_apply.server.auth.model import Verb
-from kagent_apply.server.auth.policy import SharedAction, share_permits
 from kagent_apply.server.errors import RpcError, RpcFailure, instance_not_found, invalid_argument
 from kagent_apply.server.rpc import Incoming, RpcContext, require_valid
 from kagent_apply.store.interface import StoreError
@@ -53,18 +52,17 @@ class ConversationAccess:
         self._loop = asyncio.get_running_loop()
         self._shared: dict[str, tuple[asyncio.Task[None], set[RpcContext]]] = {}
 
-    async def authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
-        """Return the instance that an A2A request is for, if the caller may perform `action` on it.
+    async def authorize(self, call: RpcContext, tenant: str, verb: Verb) -> Instance:
+        """Return the instance that an A2A request is for, if the caller may use `verb` on it.
 
         Otherwise raise `RpcError`. `tenant` is the A2A request field that can name the instance, as
         `NAMESPACE/ID`.
         """
         name = _route(call.incoming, tenant)
         await call.authenticate_async()
-        verb = Verb.GET if share_permits(Permission.READ_ONLY, action) else Verb.UPDATE
         caller = call.authorize(verb, name.namespace, name.id)
         if tokens := call.incoming.header_values(SHARE_HEADER):
-            await self._check_share(call, ",".join(tokens), name, action)
+            await self._check_share(call, ",".join(tokens), name, verb)
         instance = await asyncio.to_thread(self._store.instance, name)
         if instance is None or instance.status.state is State.DELETED:
             raise instance_not_found()
@@ -77,15 +75,13 @@ class ConversationAccess:
         """Fail the running requests that use a share that was just revoked. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
-    async def _check_share(
-        self, call: RpcContext, token: str, name: InstanceName, action: SharedAction
-    ) -> None:
+    async def _check_share(self, call: RpcContext, token: str, name: InstanceName, verb: Verb) -> None:
         digest = share_digest(token)
         share = await asyncio.to_thread(self._store.share, digest) if digest else None
         if share is None or (share.namespace, share.instance) != (name.namespace, name.id):
             raise RpcError(_INVALID_SHARE)
         call.name = f"{name.id}/shares/{share.id}"
-        if not share_permits(share.permission, action):
+        if verb is not Verb.GET and share.permission is not Permission.READ_WRITE:
             raise RpcError(_READ_ONLY_SHARE)
         if share.id not in self._shared:
             self._shared[share.id] = asyncio.create_task(self._poll(share)), set()

@@ -67,7 +67,7 @@ from kagent_apply.server.telemetry.metrics import (
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
 from kagent_apply.server.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_apply.server.tls import ServerTls
-from kagent_apply.settings.loader import SettingProblem, SettingsError
+from kagent_apply.settings.loader import SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import StoreError
@@ -189,7 +189,7 @@ def _build_components(
         checks = readiness_checks(store, driver, index, operations, *cluster_checks)
         probes = HttpListener(settings.metrics_listen, "--metrics-listen", None)
         stack.callback(probes.close)
-        run_on_loop(probes.start(probe_app(metrics.registry, checks, revisions)))
+        run_on_loop(probes.start(probe_app(metrics.registry, checks)))
         stack.callback(lambda: run_on_loop(probes.stop()))
     stack.callback(index.stop)
 
@@ -271,7 +271,7 @@ def convert_startup_errors() -> Iterator[None]:
         ) from None
     except InvalidFileError as error:
         problems = (
-            SettingProblem(f"`{problem.path}:{problem.line}`: {problem.message}", problem.hint)
+            ConfigError(f"`{problem.path}:{problem.line}`: {problem.message}", problem.hint)
             for problem in error.problems
         )
         raise SettingsError(tuple(problems)) from None

@@ -27,7 +27,6 @@ _INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID
 ERROR_DOMAIN: Final = "kagent.dev"
 """The `domain` field of the `google.rpc.ErrorInfo` in error responses. kagent uses the same value."""
 
-_DETAILS_HEADER: Final = "grpc-status-details-bin"
 _MAX_MESSAGE_CHARS: Final = 2_000
 """Error messages are cut to this length, because gRPC sends them in headers, which clients limit to 8 KiB."""
 
@@ -128,9 +127,7 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
                 error.hint,
                 retry_after=error.retry_after,
             )
-        case OperationError() if error.reason is not Reason.INTERNAL:
-            return RpcFailure(error.status, error.reason, error.message, error.hint)
-        case ConversationError() | StoreError():
+        case OperationError() | ConversationError() | StoreError() if error.reason is not Reason.INTERNAL:
             return RpcFailure(error.status, error.reason, error.message, error.hint or "retry later")
         case _:
             message = f"internal server error with incident ID `{incident}`"
@@ -147,22 +144,6 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
 def _describe_origin(error: Exception) -> str:
     origin = " at ".join([type(error).__name__, *project_frames(error.__traceback__)[:1]])
     return f"{origin}: {exception_message(error)}"
-
-
-@dataclass(frozen=True, slots=True)
-class GrpcStatus:
-    """An implementation of `grpc.Status`, for `abort_with_status()`."""
-
-    code: grpc.StatusCode
-    details: str
-    trailing_metadata: tuple[tuple[str, bytes], ...]
-
-
-def to_status(failure: RpcFailure, a2a_reason: str = "") -> GrpcStatus:
-    """Encode a failure as a gRPC status."""
-    rich = rich_status(failure, a2a_reason)
-    code = grpc.StatusCode[failure.status]
-    return GrpcStatus(code, rich.message, ((_DETAILS_HEADER, rich.SerializeToString()),))
 
 
 def rich_status(failure: RpcFailure, a2a_reason: str = "") -> status_pb2.Status:

@@ -11,13 +11,14 @@ import grpc
 from google.protobuf.descriptor import ServiceDescriptor
 from google.protobuf.message import DecodeError, Message
 from grpc_health.v1.health_pb2 import HealthCheckRequest
+from grpc_reflection.v1alpha import reflection
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.a2a import A2A, a2a_reason
 from kagent_apply.server.dispatch import Capacity, Dispatcher, ServerLimits
-from kagent_apply.server.errors import RpcError, RpcFailure, deadline_exceeded, malformed_request, to_status
-from kagent_apply.server.health import HEALTH_SERVICE, REFLECTION_SERVICES, HealthService, reflection_service
+from kagent_apply.server.errors import RpcError, RpcFailure, deadline_exceeded, malformed_request, rich_status
+from kagent_apply.server.health import HEALTH_SERVICE, HealthService
 from kagent_apply.server.http_listener import ListenError
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
 from kagent_apply.server.tls import ServerTls
@@ -97,9 +98,7 @@ class GrpcListener:
         """Start accepting RPCs."""
         self._add(f"/{HEALTH_SERVICE}/Check", self._check_health, streams=False)
         self._add(f"/{HEALTH_SERVICE}/Watch", self._watch_health, streams=True)
-        reflect = partial(self._reflect, reflection_service(self._names))
-        for name in REFLECTION_SERVICES:
-            self._add(f"/{name}/ServerReflectionInfo", reflect, streams=True)
+        self._add(f"/{reflection.SERVICE_NAME}/ServerReflectionInfo", self._reflect, streams=True)
         await self._health.start(self._names)
         await self._server.start()
 
@@ -137,14 +136,15 @@ class GrpcListener:
                 try:
                     return await behavior(context)
                 except RpcError as error:
-                    status = to_status(error.failure, a2a_reason(path, error.failure) if is_a2a else "")
+                    status = rich_status(error.failure, a2a_reason(path, error.failure) if is_a2a else "")
                     outcome.code = error.failure.status
                 except asyncio.CancelledError:
                     remaining = context.time_remaining()
                     expired = remaining is not None and remaining < _DEADLINE_SLACK_SECONDS
                     outcome.code = "DEADLINE_EXCEEDED" if expired else "CANCELLED"
                     raise
-            await context.abort_with_status(status)
+            details = (("grpc-status-details-bin", status.SerializeToString()),)
+            await context.abort(grpc.StatusCode[outcome.code], status.message, details)
             return None
 
         # Declare a request stream of raw bytes. Otherwise gRPC would wait for the message without a limit,
@@ -194,10 +194,12 @@ class GrpcListener:
         with self._public_streams.reserve():
             await self._health.watch(request.service, partial(_write, context))
 
-    async def _reflect(self, answer: Callable[[Any], Message], context: Any) -> None:
+    async def _reflect(self, context: Any) -> None:
+        servicer = reflection.ReflectionServicer((*self._names, reflection.SERVICE_NAME))
         with self._public_streams.reserve():
             while (data := await context.read()) is not grpc.aio.EOF:
-                await _write(context, answer(_decode(ServerReflectionRequest, data)))
+                request = _decode(ServerReflectionRequest, data)
+                await _write(context, next(servicer.ServerReflectionInfo([request], None)))
 
 
 async def _write(context: Any, message: Message) -> None:

@@ -1,26 +1,17 @@
-"""The standard gRPC health and reflection services."""
+"""The standard gRPC health service."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final
+from typing import Any
 
-from google.protobuf import descriptor_pool
-from google.protobuf.descriptor import FileDescriptor
-from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from grpc_health.v1.health_pb2 import HealthCheckResponse
-from grpc_reflection.v1alpha import reflection_pb2
-from grpc_reflection.v1alpha.reflection import ReflectionServicer
 
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.errors import RpcError, RpcFailure
 
 HEALTH_SERVICE = "grpc.health.v1.Health"
-
-_REFLECTION: Final = "ServerReflection"
-_V1ALPHA: Final = "grpc.reflection.v1alpha"
-_V1: Final = "grpc.reflection.v1"
 
 
 class HealthService:
@@ -83,53 +74,3 @@ class HealthService:
         if status != self._status:
             self._changed.set()
             self._status, self._changed = status, asyncio.Event()
-
-
-REFLECTION_SERVICES: Final = (f"{_V1}.{_REFLECTION}", f"{_V1ALPHA}.{_REFLECTION}")
-"""The two versions of the reflection service, which differ only in their package name."""
-
-
-class _Descriptors:
-    """Looks up protobuf definitions for gRPC reflection.
-
-    It also provides the definition of the reflection v1 service, which grpcio-reflection does not ship.
-    """
-
-    def __init__(self) -> None:
-        self._default = descriptor_pool.Default()
-        self._v1 = descriptor_pool.DescriptorPool()
-        self._v1.AddSerializedFile(_convert_to_v1(reflection_pb2.DESCRIPTOR))
-
-    def FindFileByName(self, name: str) -> FileDescriptor:  # noqa: N802
-        try:
-            return self._v1.FindFileByName(name)
-        except KeyError:
-            return self._default.FindFileByName(name)
-
-    def FindFileContainingSymbol(self, symbol: str) -> FileDescriptor:  # noqa: N802
-        try:
-            return self._v1.FindFileContainingSymbol(symbol)
-        except KeyError:
-            return self._default.FindFileContainingSymbol(symbol)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._default, name)
-
-
-def reflection_service(services: Sequence[str]) -> Callable[[Any], Any]:
-    """Return a function that answers one request of reflection v1 or v1alpha."""
-    servicer = ReflectionServicer((*services, *REFLECTION_SERVICES), pool=_Descriptors())
-    return lambda request: next(servicer.ServerReflectionInfo([request], None))
-
-
-def _convert_to_v1(descriptor: FileDescriptor) -> bytes:
-    file = FileDescriptorProto.FromString(descriptor.serialized_pb)
-    file.name, file.package = file.name.replace("v1alpha", "v1"), _V1
-    for message in file.message_type:
-        for field in message.field:
-            if field.HasField("type_name"):
-                field.type_name = field.type_name.replace(_V1ALPHA, _V1)
-    for method in file.service[0].method:
-        method.input_type = method.input_type.replace(_V1ALPHA, _V1)
-        method.output_type = method.output_type.replace(_V1ALPHA, _V1)
-    return file.SerializeToString()

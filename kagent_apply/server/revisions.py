@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import base64
-import binascii
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Sequence
+from dataclasses import astuple, dataclass
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
-from kagent_apply.api.v1alpha1.common_pb2 import PageRequest, PageResponse
-from kagent_apply.model.errors import FieldViolation
+from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
 from kagent_apply.model.instance import State
 from kagent_apply.model.requests import (
     DEFAULT_PAGE_SIZE,
-    INVALID_PAGE_TOKEN,
     parse_instance_name,
     validate_namespace,
     validate_page,
@@ -23,12 +18,6 @@ from kagent_apply.revisions.status import PairStatus
 from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
-
-PairKey = tuple[str, ...]
-"""The sort key of a pair: namespace, Harness and AgentTemplate."""
-
-_KEY_PARTS: Final = 3
-_MAX_TOKEN_CHARS: Final = 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,20 +40,19 @@ class RevisionHandlers:
 
         If the request names no namespace, include every namespace that the caller may list.
         """
-        violations = [
-            *(validate_namespace(request.namespace) if request.namespace else ()),
-            *_validate_pair_page(request.page),
-        ]
-        checked = require_valid(violations or request)
-        limit, after = checked.page.limit or DEFAULT_PAGE_SIZE, _decode_page_token(checked.page.page_token)
-        visible = self._visible_pairs(checked.namespace, call)
-        found = [pair for pair in visible if after is None or _sort_key(pair) > after]
-        next_token = _encode_page_token(found[limit - 1]) if len(found) > limit else ""
+        namespace, page = request.namespace, request.page
+        require_valid(
+            [*(validate_namespace(namespace) if namespace else ()), *validate_page(page.limit, "")] or request
+        )
+        visible, limit = self._visible_pairs(namespace, call), page.limit or DEFAULT_PAGE_SIZE
+        # A page token is the name of the previous page's last agent.
+        found = [pair for pair in visible if list(astuple(pair.agent)) > page.page_token.split("/")]
+        next_token = "/".join(astuple(found[limit - 1].agent)) if len(found) > limit else ""
         return api.ListRevisionsResponse(
             pairs=[_pair_message(pair) for pair in found[:limit]],
             page=PageResponse(next_page_token=next_token),
             problem=self.dependencies.revisions.problem()
-            if visible or self._may_see_ref_problem(checked.namespace, call)
+            if visible or self._may_see_ref_problem(namespace, call)
             else "",
         )
 
@@ -82,7 +70,8 @@ class RevisionHandlers:
 
         A namespace is included even if its agents have since been removed from Git.
         """
-        call.authenticate_for(Verb.LIST)
+        call.verb = Verb.LIST
+        call.authenticate()
         names = sorted(self.dependencies.store.actor_templates())
         return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
 
@@ -114,7 +103,8 @@ class RevisionHandlers:
             call.authorize(Verb.LIST, namespace)
             return self.dependencies.revisions.pairs(namespace)
         pairs = self.dependencies.revisions.pairs()
-        call.authenticate_for(Verb.LIST)  # Authenticate even if there are no pairs.
+        call.verb = Verb.LIST
+        call.authenticate()  # Authenticate even if there are no pairs.
         visible = {
             name for name in {pair.agent.namespace for pair in pairs} if call.is_allowed(Verb.LIST, name)
         }
@@ -131,29 +121,3 @@ def _pair_message(pair: PairStatus) -> api.Pair:
         commit=pair.commit,
         problem=pair.problem,
     )
-
-
-def _sort_key(pair: PairStatus) -> PairKey:
-    return (pair.agent.namespace, pair.agent.harness, pair.agent.agent_template)
-
-
-def _encode_page_token(last: PairStatus) -> str:
-    return base64.urlsafe_b64encode("/".join(_sort_key(last)).encode()).rstrip(b"=").decode()
-
-
-def _decode_page_token(token: str) -> PairKey | None:
-    """Return the key of the previous page's last pair, or None if the token is invalid."""
-    if not token or len(token) > _MAX_TOKEN_CHARS:
-        return None
-    try:
-        text = base64.b64decode(token + "=" * (-len(token) % 4), altchars=b"-_", validate=True).decode()
-    except (binascii.Error, ValueError):
-        return None
-    names = tuple(text.split("/"))
-    return names if len(names) == _KEY_PARTS else None
-
-
-def _validate_pair_page(page: PageRequest) -> Iterator[FieldViolation]:
-    yield from validate_page(page.limit, "")
-    if page.page_token and _decode_page_token(page.page_token) is None:
-        yield INVALID_PAGE_TOKEN

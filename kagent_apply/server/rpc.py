@@ -1,6 +1,6 @@
 """The types that RPC handlers use: server components, per-request context and method declarations.
 
-Every handler must validate its request and then call `RpcContext.authorize()` or `authenticate_for()`. This
+Every handler must validate its request and then call `RpcContext.authorize()` or `authenticate()`. This
 order matches kagent's. A gRPC interceptor is not used, because it would authenticate before validation.
 """
 
@@ -45,25 +45,9 @@ Raises `LimitExceededError` if a limit is reached.
 Valid = TypeVar("Valid")
 Request = TypeVar("Request", bound=Message)
 
-
+Measure = Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]]
 Observe = Callable[[RpcRecord], None]
 """A callback for completed RPCs. It must be thread-safe and must not raise."""
-
-
-def _admit_all(_subject: str) -> AbstractContextManager[None]:
-    return nullcontext()
-
-
-def _measure_nothing(*_request: object) -> AbstractContextManager[RpcOutcome]:
-    return nullcontext(RpcOutcome())
-
-
-def _now() -> datetime:
-    return datetime.now(UTC)
-
-
-def _new_id() -> str:
-    return str(uuid.uuid4())
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,10 +63,10 @@ class Dependencies:
     conversations: Conversations
     checkpoints: Checkpoints
     update_before_turn: bool = False
-    admit: Admit = _admit_all
-    measure: Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]] = _measure_nothing
-    now: Callable[[], datetime] = _now
-    new_id: Callable[[], str] = _new_id
+    admit: Admit = lambda _subject: nullcontext()
+    measure: Measure = lambda *_request: nullcontext(RpcOutcome())
+    now: Callable[[], datetime] = lambda: datetime.now(UTC)
+    new_id: Callable[[], str] = lambda: str(uuid.uuid4())
     random_bytes: RandomBytes = secrets.token_bytes
 
 
@@ -146,10 +130,13 @@ class RpcContext:
         return left
 
     def authorize(self, verb: Verb, namespace: str, name: str = "") -> Caller:
-        """Authenticate and return the caller. Raise `RpcError` if the policy denies the request."""
+        """Authenticate and return the caller. Raise `RpcError` if the policy denies the request.
+
+        `name` identifies the instance, share or agent in the audit log.
+        """
         caller = self.authenticate()
         self.verb, self.namespace, self.name = verb, namespace, name
-        if not self.dependencies.authorizer.allows(caller, verb, namespace, name):
+        if not self.dependencies.authorizer.allows(caller, verb, namespace):
             raise permission_denied(verb, namespace)
         return caller
 
@@ -168,16 +155,6 @@ class RpcContext:
             self.owner = found.creator
         return self.owner or subject
 
-    def authenticate_for(self, verb: Verb) -> Caller:
-        """Authenticate the caller of a request that spans namespaces, without checking the access policy.
-
-        `verb` is recorded for the audit log. The handler must call `is_allowed()` for each namespace that it
-        returns results from.
-        """
-        caller = self.authenticate()
-        self.verb = verb
-        return caller
-
     def is_allowed(self, verb: Verb, namespace: str) -> bool:
         """Return whether the policy lets the caller perform `verb` in a namespace."""
         return self.dependencies.authorizer.allows(self.authenticate(), verb, namespace)
@@ -193,7 +170,7 @@ class RpcContext:
     def check_again(self) -> None:
         """Raise an error if the credentials or the policy no longer allow what `authorize` allowed."""
         assert self.verb is not None
-        if not self.dependencies.authorizer.allows(self._identify(), self.verb, self.namespace, self.name):
+        if not self.dependencies.authorizer.allows(self._identify(), self.verb, self.namespace):
             raise permission_denied(self.verb, self.namespace)
 
     def interrupt(self, error: Exception) -> None:

@@ -18,7 +18,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from types import FrameType
 from typing import Final, NoReturn
 
 from kagent_render.common.console import ExitCode
@@ -39,9 +38,7 @@ class SignalQueue:
 
     _received: queue.SimpleQueue[int] = field(default_factory=queue.SimpleQueue)
     _serving: threading.Event = field(default_factory=threading.Event)
-    # Both threads see every signal, possibly seconds apart, so each keeps its own record.
-    _handled_at: list[float] = field(default_factory=list)
-    _received_at: list[float] = field(default_factory=list)
+    _stopped_at: list[float] = field(default_factory=list)
 
     def mark_serving(self) -> None:
         """Mark the end of startup, so that stop signals are queued instead of exiting the process."""
@@ -51,12 +48,6 @@ class SignalQueue:
         """Wait for the next signal."""
         return self._received.get()
 
-    def handle(self, number: int, _frame: FrameType | None) -> None:
-        """Terminate the process on a second SIGTERM or SIGINT. Runs in the main thread."""
-        if _record_stop(number, self._handled_at):
-            signal.signal(number, signal.SIG_DFL)
-            os.kill(os.getpid(), number)
-
     def receive(self, number: int) -> None:
         """Queue a signal for the main thread, or exit if the signal calls for an immediate stop.
 
@@ -64,21 +55,13 @@ class SignalQueue:
         shutdown. This method runs in a helper thread, because Python may not run an ordinary signal handler
         while the main thread is blocked.
         """
-        if number != signal.SIGHUP and not self._serving.is_set():
-            _exit_now(ExitCode.CLEAN, f"{signal.Signals(number).name}: stopped during startup")
+        if number != signal.SIGHUP:
+            if not self._serving.is_set():
+                _exit_during_startup(number)
+            self._stopped_at.append(time.monotonic())
+            if self._stopped_at[-1] - self._stopped_at[0] > _DUPLICATE_SIGNAL_SECONDS:
+                os._exit(128 + number)
         self._received.put(number)
-        if _record_stop(number, self._received_at):
-            # The default action does nothing to PID 1 in a container, so exit if we are still running.
-            time.sleep(_EXIT_GRACE_SECONDS)
-            _exit_now(128 + number, "")
-
-
-def _record_stop(number: int, times: list[float]) -> bool:
-    """Append the time of a SIGTERM or SIGINT to `times`, and return whether it counts as a second signal."""
-    if number == signal.SIGHUP:
-        return False
-    times.append(time.monotonic())
-    return times[-1] - times[0] > _DUPLICATE_SIGNAL_SECONDS
 
 
 @contextmanager
@@ -91,7 +74,7 @@ def capture_signals() -> Iterator[SignalQueue]:
     signals = SignalQueue()
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
-    previous = {number: signal.signal(number, signals.handle) for number in _SIGNALS}
+    previous = {number: signal.signal(number, lambda *_: None) for number in _SIGNALS}
     wakeup = signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
     threading.Thread(target=_forward_signals, args=(reader, signals), name="signals", daemon=True).start()
     try:
@@ -111,10 +94,10 @@ def _forward_signals(reader: int, signals: SignalQueue) -> None:
                     signals.receive(number)
 
 
-def _exit_now(status: int, text: str) -> NoReturn:
-    """Log a message and exit without cleanup, even if the log stream is blocked."""
-    if text:
-        thread = threading.Thread(target=_LOGGER.info, args=(text,), daemon=True)
-        thread.start()
-        thread.join(_EXIT_GRACE_SECONDS)
-    os._exit(status)
+def _exit_during_startup(number: int) -> NoReturn:
+    """Log the signal and exit without cleanup, even if the log stream is blocked."""
+    text = f"{signal.Signals(number).name}: stopped during startup"
+    thread = threading.Thread(target=_LOGGER.info, args=(text,), daemon=True)
+    thread.start()
+    thread.join(_EXIT_GRACE_SECONDS)
+    os._exit(ExitCode.CLEAN)

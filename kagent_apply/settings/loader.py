@@ -6,8 +6,7 @@ invalid value but never quote it, because the store URL can contain a password.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -24,27 +23,14 @@ SETTING_NAMES: Final = tuple(Settings.model_fields)
 ENV_PREFIX: Final = "KAGENT_APPLY_"
 
 _MAX_QUOTED_CHARS: Final = 60
-_SERVICE_LINK: Final = re.compile(r"PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)?|SERVICE_.*")
-"""Suffixes of the variables that Kubernetes injects for a Service named `kagent-apply`."""
 
 _LOOPBACK_HINT: Final = "or listen on `127.0.0.1`"
-
-
-@dataclass(frozen=True, slots=True)
-class SettingProblem:
-    """An error or warning about one setting."""
-
-    message: str
-    hint: str
-
-    def __str__(self) -> str:
-        return self.message
 
 
 class SettingsError(ConfigError):
     """The settings are invalid. `problems` lists every error found."""
 
-    def __init__(self, problems: tuple[SettingProblem, ...]) -> None:
+    def __init__(self, problems: tuple[ConfigError, ...]) -> None:
         super().__init__("; ".join(problem.message for problem in problems))
         self.problems = problems
 
@@ -59,14 +45,14 @@ class ConfigFile:
 
 def load_settings(
     flags: Mapping[str, Any], environment: Mapping[str, str], file: ConfigFile | None
-) -> tuple[Settings, tuple[SettingProblem, ...]]:
+) -> tuple[Settings, tuple[ConfigError, ...]]:
     """Merge all sources and return the settings, with warnings about misspelled variables.
 
     Raises:
         SettingsError: A setting is unknown, invalid, or conflicts with another one.
     """
-    layer, problems = _read_config_file(file.text, file.path, SETTING_NAMES) if file else ({}, [])
-    values: Layer = {**layer, **_read_environment(environment, SETTING_NAMES), **_read_flags(flags)}
+    layer, problems = _read_config_file(file.text, file.path) if file else ({}, [])
+    values: Layer = {**layer, **_read_environment(environment), **_read_flags(flags)}
     try:
         settings = Settings.model_validate({name: item.value for name, item in values.items()})
     except ValidationError as error:
@@ -74,34 +60,27 @@ def load_settings(
     problems += check_settings(settings)
     if problems:
         raise SettingsError(tuple(problems))
-    return settings, tuple(
-        _find_misspelled_variables(
-            environment, (*SETTING_NAMES, "config", "server", "token_file", "traceback")
-        )
-    )
+    return settings, tuple(_find_misspelled_variables(environment))
 
 
-def check_settings(settings: Settings) -> tuple[SettingProblem, ...]:
+def check_settings(settings: Settings) -> tuple[ConfigError, ...]:
     """Return an error for each incomplete, conflicting or insecure combination of settings."""
     return (*_check_combinations(settings), *_check_exposure(settings))
 
 
 def _describe_validation_error(
     error: ValidationError, values: Mapping[str, RawValue]
-) -> Iterator[SettingProblem]:
-    """Yield the first validation error of each setting."""
-    for name in dict.fromkeys(str(item["loc"][0]) for item in error.errors(include_input=False)):
-        first = next(
-            item for item in error.errors(include_input=False, include_url=False) if item["loc"][0] == name
-        )
-        message = str(first["msg"]).removeprefix("Value error, ")
-        if first["type"] != "value_error":
+) -> Iterator[ConfigError]:
+    """Yield one validation error for each setting."""
+    for name, item in {str(it["loc"][0]): it for it in error.errors(include_input=False)}.items():
+        message = str(item["msg"]).removeprefix("Value error, ")
+        if item["type"] != "value_error":
             message = "is invalid: " + message[:1].lower() + message[1:]
         hint = f"see `{flag_name(name)}` in `kagent-apply serve --help`"
-        yield SettingProblem(f"{values[name].origin} {message}".rstrip("."), hint)
+        yield ConfigError(f"{values[name].origin} {message}".rstrip("."), hint)
 
 
-def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
+def _check_combinations(settings: Settings) -> Iterator[ConfigError]:
     for name, other in (
         ("tls_cert", "tls_key"),
         ("tls_key", "tls_cert"),
@@ -116,7 +95,7 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
         ("exclusive_namespaces", "cluster"),
     ):
         if getattr(settings, name) and not getattr(settings, other):
-            yield SettingProblem(
+            yield ConfigError(
                 f"`{flag_name(name)}` requires `{flag_name(other)}`", f"also set `{flag_name(other)}`"
             )
     for name in (
@@ -127,19 +106,19 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
         "substrate_router",
     ):
         if getattr(settings, name) and settings.embedded:
-            yield SettingProblem(
+            yield ConfigError(
                 f"`{flag_name(name)}` requires an external Substrate", "set `--substrate` to its address"
             )
     for name in ("commands", "echo", "secrets", "model", "base_url"):
         if getattr(settings, name) and not settings.embedded:
-            yield SettingProblem(
+            yield ConfigError(
                 f"`{flag_name(name)}` requires `--substrate embedded`", f"remove `{flag_name(name)}`"
             )
     if settings.echo and settings.commands:
-        yield SettingProblem("`--echo` cannot be used with `--commands`", "remove one of them")
+        yield ConfigError("`--echo` cannot be used with `--commands`", "remove one of them")
     for name in ("substrate_ca", "substrate_cert", "substrate_token"):
         if settings.substrate_plaintext and getattr(settings, name):
-            yield SettingProblem(
+            yield ConfigError(
                 f"`--substrate-plaintext` cannot be used with `{flag_name(name)}`", "remove one of them"
             )
 
@@ -167,59 +146,51 @@ def config_key(name: str) -> str:
 
 
 def _read_flags(values: Mapping[str, Any]) -> Layer:
-    return {
-        name: RawValue(value, f"`{flag_name(name)}`") for name, value in values.items() if value is not None
-    }
+    return {name: RawValue(it, f"`{flag_name(name)}`") for name, it in values.items() if it is not None}
 
 
-def _read_environment(environment: Mapping[str, str], names: Collection[str]) -> Layer:
+def _read_environment(environment: Mapping[str, str]) -> Layer:
     """Read settings from variables. Empty ones are skipped, because Helm charts use them to mean unset."""
-    variables = {name: f"{ENV_PREFIX}{name.upper()}" for name in names}
+    variables = {name: f"{ENV_PREFIX}{name.upper()}" for name in SETTING_NAMES}
     return {
-        name: RawValue(environment[variable], f"`{variable}`")
-        for name, variable in variables.items()
-        if environment.get(variable)
+        name: RawValue(environment[it], f"`{it}`") for name, it in variables.items() if environment.get(it)
     }
 
 
-def _find_misspelled_variables(
-    environment: Mapping[str, str], names: Collection[str]
-) -> Iterator[SettingProblem]:
+def _find_misspelled_variables(environment: Mapping[str, str]) -> Iterator[ConfigError]:
     """Warn about unknown variables whose names closely resemble a setting."""
-    known = {name.upper() for name in names}
+    known = {
+        name.upper() for name in (*SETTING_NAMES, "config", "server", "namespace", "token_file", "traceback")
+    }
     for variable in sorted(environment):
         rest = variable.removeprefix(ENV_PREFIX)
-        if rest == variable or rest in known or _SERVICE_LINK.fullmatch(rest):
+        if rest == variable or rest in known:
             continue
         if near := suggest(rest[:_MAX_QUOTED_CHARS], known, cutoff=0.8):
             message = f"unknown setting `{ENV_PREFIX}{rest[:_MAX_QUOTED_CHARS]}`"
-            yield SettingProblem(message, f"did you mean `{ENV_PREFIX}{near}`?")
+            yield ConfigError(message, f"did you mean `{ENV_PREFIX}{near}`?")
 
 
-def _read_config_file(text: str, path: str, names: Collection[str]) -> tuple[Layer, list[SettingProblem]]:
+def _read_config_file(text: str, path: str) -> tuple[Layer, list[ConfigError]]:
     try:
         root = yaml.compose(text, Loader=yaml.SafeLoader)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         origin = f"`{path}:{mark.line + 1}`" if mark else f"`{path}`"
-        return {}, [SettingProblem(f"{origin} is not valid YAML", "fix the syntax")]
+        return {}, [ConfigError(f"{origin} is not valid YAML", "fix the syntax")]
     if root is None:
         return {}, []
     if not isinstance(root, yaml.MappingNode):
         return {}, [
-            SettingProblem(
-                f"`{path}` must contain a mapping", "write one setting per line, such as `ref: main`"
-            )
+            ConfigError(f"`{path}` must contain a mapping", "write one setting per line, such as `ref: main`")
         ]
-    return _read_entries(root, path, names)
+    return _read_entries(root, path)
 
 
-def _read_entries(
-    root: yaml.MappingNode, path: str, names: Collection[str]
-) -> tuple[Layer, list[SettingProblem]]:
+def _read_entries(root: yaml.MappingNode, path: str) -> tuple[Layer, list[ConfigError]]:
     layer: Layer = {}
     problems = []
-    by_key = {config_key(name): name for name in names}
+    by_key = {config_key(name): name for name in SETTING_NAMES}
     for key_node, value in root.value:
         origin = f"`{path}:{key_node.start_mark.line + 1}`"
         name = by_key.get(str(key_node.value)) if isinstance(key_node, yaml.ScalarNode) else None
@@ -227,19 +198,19 @@ def _read_entries(
             problems.append(_describe_unknown_key(key_node, origin, by_key))
         elif name in layer:
             problems.append(
-                SettingProblem(f"duplicate setting `{config_key(name)}` at {origin}", "remove one of them")
+                ConfigError(f"duplicate setting `{config_key(name)}` at {origin}", "remove one of them")
             )
         elif (raw := _read_node(value)) is not None:
             layer[name] = RawValue(raw, f"`{config_key(name)}` at {origin}")
     return layer, problems
 
 
-def _describe_unknown_key(key_node: yaml.Node, origin: str, by_key: Mapping[str, str]) -> SettingProblem:
+def _describe_unknown_key(key_node: yaml.Node, origin: str, by_key: Mapping[str, str]) -> ConfigError:
     text = str(key_node.value)[:_MAX_QUOTED_CHARS] if isinstance(key_node, yaml.ScalarNode) else ""
     quoted = f" `{text}`" if text.isascii() and text.isprintable() and text else ""
     near = suggest(text.replace("_", "-"), by_key)
     hint = f"did you mean `{near}`?" if near else "run `kagent-apply serve --help` to list the settings"
-    return SettingProblem(f"unknown setting{quoted} at {origin}", hint)
+    return ConfigError(f"unknown setting{quoted} at {origin}", hint)
 
 
 def _read_node(node: yaml.Node) -> Any:
@@ -251,7 +222,7 @@ def _read_node(node: yaml.Node) -> Any:
     return node
 
 
-def _check_exposure(settings: Settings) -> Iterator[SettingProblem]:
+def _check_exposure(settings: Settings) -> Iterator[ConfigError]:
     """Require TLS, authentication and isolated actors if other machines can reach the server."""
     for name in ("listen", "http_listen", "tools_listen"):
         if not is_loopback_address(getattr(settings, name)):
@@ -260,13 +231,13 @@ def _check_exposure(settings: Settings) -> Iterator[SettingProblem]:
             return
 
 
-def _check_exposed(settings: Settings, name: str) -> Iterator[SettingProblem]:
+def _check_exposed(settings: Settings, name: str) -> Iterator[ConfigError]:
     exposed, for_actors = f"a non-loopback `{flag_name(name)}` address", name == "tools_listen"
     if not settings.tls_cert and not (for_actors and settings.tools_plaintext):
-        yield SettingProblem(f"{exposed} requires TLS", f"set `--tls-cert` and `--tls-key`, {_LOOPBACK_HINT}")
+        yield ConfigError(f"{exposed} requires TLS", f"set `--tls-cert` and `--tls-key`, {_LOOPBACK_HINT}")
     if not settings.authenticated and not for_actors:
         methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
-        yield SettingProblem(f"{exposed} requires authentication", f"set {methods}, {_LOOPBACK_HINT}")
+        yield ConfigError(f"{exposed} requires authentication", f"set {methods}, {_LOOPBACK_HINT}")
     if settings.embedded:
         hint = f"the local backend does not isolate agents; set `--substrate`, {_LOOPBACK_HINT}"
-        yield SettingProblem(f"{exposed} requires an external Substrate", hint)
+        yield ConfigError(f"{exposed} requires an external Substrate", hint)

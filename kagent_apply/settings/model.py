@@ -22,51 +22,29 @@ DEFAULT_LISTEN: Final = "127.0.0.1:8084"
 EMBEDDED: Final = "embedded"
 """The `--substrate` value that selects the local backend."""
 
-_LISTEN: Final = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(?P<port>[0-9]{1,5})")
-_SUBSTRATE: Final = re.compile(r"dns:///(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):[0-9]{1,5}")
-_LABEL: Final = "[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
-_STORE: Final = re.compile(r"(?:sqlite:///|postgresql://).+", re.DOTALL)
-_MAX_PORT: Final = 65_535
 Seconds = Annotated[float, Field(gt=0, le=86_400, allow_inf_nan=False)]
 Count = Annotated[int, Field(ge=1, le=1_000_000)]
-_NAMESPACE: Final = re.compile(_LABEL)
+
+_ADDRESS: Final = r"(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(?P<port>[0-9]{1,5})"
+_MAX_PORT: Final = 65_535
 
 
-def _validate_listen(text: str) -> str:
-    match = _LISTEN.fullmatch(text)
-    if match is None or int(match["port"]) > _MAX_PORT:
-        raise ValueError(f"must be `HOST:PORT`, such as `{DEFAULT_LISTEN}`")
-    return text
+def _matching(pattern: str, expected: str) -> AfterValidator:
+    """Return a validator for text that must match `pattern`. A group named `port` must be a valid port."""
 
+    def validate(text: str) -> str:
+        match = re.fullmatch(pattern, text, re.DOTALL)
+        if match is None or int(match.groupdict().get("port") or 0) > _MAX_PORT:
+            raise ValueError(f"must be {expected}")
+        return text
 
-def _validate_namespaces(names: tuple[str, ...]) -> tuple[str, ...]:
-    if not all(_NAMESPACE.fullmatch(name) for name in names):
-        raise ValueError("contains an invalid namespace name")
-    return names
+    return AfterValidator(validate)
 
 
 def _validate_root(text: str) -> str:
     if text.startswith("/") or ".." in text.split("/"):
         raise ValueError("must be relative to the top of the repository, such as `envs/staging` or `.`")
     return text and posixpath.normpath(text)
-
-
-def _validate_substrate(text: str) -> str:
-    if text != EMBEDDED and not _SUBSTRATE.fullmatch(text):
-        raise ValueError("must be `embedded` or `dns:///HOST:PORT`")
-    return text
-
-
-def _validate_store(text: str) -> str:
-    if text and not _STORE.fullmatch(text):
-        raise ValueError("must be `sqlite:///PATH` or `postgresql://…`")
-    return text
-
-
-def _validate_base_url(text: str) -> str:
-    if text and not re.fullmatch(r"https?://[^\s/@?#]+(?:/[^\s?#]*)?", text):
-        raise ValueError("must be an `https://` or `http://` URL without credentials or a query")
-    return text
 
 
 def _parse_duration(value: Any) -> Any:
@@ -78,16 +56,18 @@ def _split_commas(value: Any) -> Any:
     return [part.strip() for part in value.split(",") if part.strip()] if isinstance(value, str) else value
 
 
-def _validate_optional_listen(text: str) -> str:
-    return _validate_listen(text) if text else text
-
-
 Duration = Annotated[float, Field(ge=1, le=1e9, allow_inf_nan=False), BeforeValidator(_parse_duration)]
-Listen = Annotated[str, AfterValidator(_validate_listen)]
-OptionalListen = Annotated[str, AfterValidator(_validate_optional_listen)]
+Listen = Annotated[str, _matching(_ADDRESS, f"`HOST:PORT`, such as `{DEFAULT_LISTEN}`")]
+OptionalListen = Annotated[str, _matching(f"|{_ADDRESS}", f"`HOST:PORT`, such as `{DEFAULT_LISTEN}`")]
+BaseUrl = Annotated[
+    str, _matching(r"|https?://[^\s/@?#]+(/[^\s?#]*)?", "an HTTP URL without credentials or a query")
+]
+Store = Annotated[str, _matching("|(sqlite:///|postgresql://).+", "`sqlite:///PATH` or `postgresql://…`")]
+Backend = Annotated[str, _matching(f"{EMBEDDED}|dns:///{_ADDRESS}", "`embedded` or `dns:///HOST:PORT`")]
+Namespace = Annotated[str, _matching("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", "a list of namespace names")]
 Strings = Annotated[tuple[str, ...], BeforeValidator(_split_commas)]
 CertificateFields = Annotated[tuple[Literal["uri", "common-name"], ...], BeforeValidator(_split_commas)]
-Namespaces = Annotated[tuple[str, ...], AfterValidator(_validate_namespaces), BeforeValidator(_split_commas)]
+Namespaces = Annotated[tuple[Namespace, ...], BeforeValidator(_split_commas)]
 
 
 def _setting(section: str, default: Any, metavar: str, description: str) -> Any:
@@ -122,9 +102,7 @@ class Settings(BaseModel):
     poll: Seconds = _agents(30.0, "SECONDS", "How often to look for changes; at most 10 with --cluster.")
 
     state: Path | None = _instances(None, "DIR", "State directory. Default: one under ~/.local/state.")
-    store: Annotated[str, AfterValidator(_validate_store)] = _instances(
-        "", "URL", "sqlite:///PATH or postgresql://…. Default: SQLite in --state."
-    )
+    store: Store = _instances("", "URL", "sqlite:///PATH or postgresql://…. Default: SQLite in --state.")
     on_new_revision: Literal["keep", "update"] = _instances(
         "keep", "ACTION", "`keep` an instance's revision, or `update` it before its next turn."
     )
@@ -138,9 +116,7 @@ class Settings(BaseModel):
     listen: Listen = _listeners(DEFAULT_LISTEN, "HOST:PORT", "gRPC API.")
     http_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "A2A over HTTP. Port 0 picks a free port.")
     advertise_grpc: OptionalListen = _listeners("", "HOST:PORT", "gRPC address to put on agent cards.")
-    advertise_http: Annotated[str, AfterValidator(_validate_base_url)] = _listeners(
-        "", "URL", "Base URL to put on agent cards."
-    )
+    advertise_http: BaseUrl = _listeners("", "URL", "Base URL to put on agent cards.")
     tools_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "Calls of agents to Dedicated sub-agents.")
     tools_plaintext: bool = _listeners(False, "", "Serve --tools-listen without TLS.")
     tls_cert: Path | None = _listeners(None, "FILE", "Certificate chain. Reloaded when it changes.")
@@ -152,13 +128,11 @@ class Settings(BaseModel):
 
     secrets: Path | None = _local(None, "FILE", "Kubernetes Secret manifests with the agents' credentials.")
     model: str = _local("", "NAME", "Use this model for every agent.")
-    base_url: Annotated[str, AfterValidator(_validate_base_url)] = _local(
-        "", "URL", "Use this OpenAI-compatible endpoint for every agent."
-    )
+    base_url: BaseUrl = _local("", "URL", "Use this OpenAI-compatible endpoint for every agent.")
     commands: Path | None = _local(None, "FILE", "YAML file that maps images to local commands.")
     echo: bool = _local(False, "", "Replace every agent with one that echoes messages.")
 
-    substrate: Annotated[str, AfterValidator(_validate_substrate)] = _substrate(
+    substrate: Backend = _substrate(
         EMBEDDED, "ADDRESS", "dns:///HOST:PORT, or `embedded` for the local backend."
     )
     target: Literal["ate.dev/v1alpha1", "ateapi/v1"] = _substrate(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 
 import click
@@ -18,6 +17,7 @@ from kagent_render.cli.options import (
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
     build_document,
+    format_json,
     format_prepared,
     print_agents,
     print_diagnostics,
@@ -102,8 +102,7 @@ def _print_json(result: CommitResult) -> None:
         **subjects_to_json(result.update.reports),
     }
     document = build_document(subject, result.update.reports)
-    document["changed"] = sorted(result.update.changes)
-    click.echo(json.dumps(document, indent=2, ensure_ascii=False))
+    click.echo(format_json(document | {"changed": sorted(result.update.changes)}))
 
 
 def _describe_result(result: CommitResult) -> str:

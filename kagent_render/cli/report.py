@@ -11,7 +11,7 @@ import os
 import posixpath
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -36,13 +36,10 @@ from kagent_render.pipeline.results import AgentResult, RootReport
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kagent_render.common.diagnostics.ci import Finding
     from kagent_render.compiler.agentplugin.model import PluginStatus
     from kagent_render.compiler.tree.tree import AgentNode
     from kagent_render.pipeline.roots import Root
 
-
-_DISTRIBUTION: Final = "kagent-gitops"
 
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
@@ -70,82 +67,46 @@ def print_reports(
         print_json(reports)
         return
     named = len(reports) > 1
-    if options.format != "text":
-        _print_findings(reports, options, format_summary, fails)
-    for report in reports:
-        if options.format == "text":
+    if options.format == "text":
+        for report in reports:
             print_project_heading(report, options, named=named)
             print_diagnostics(report, options)
             show(report)
-        if options.format == "github":
-            _print_github_summary(format_summary(report), report, options, named=named, stopped=fails(report))
-        else:
             print_summary(format_summary(report), report, options, named=named, stopped=fails(report))
-
-
-def _print_github_summary(
-    text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool
-) -> None:
-    """Print the summary to stderr, escaped so that GitHub Actions cannot read it as a workflow command."""
+        return
     from kagent_render.common.diagnostics.ci import escape_workflow_commands
 
-    line = format_summary_line(text, report, options, Style(), named=named, stopped=stopped)
-    click.echo(escape_workflow_commands(line), err=True)
+    summaries = [
+        format_summary_line(format_summary(it), it, options, Style(), named=named, stopped=fails(it))
+        for it in reports
+    ]
+    click.echo(_format_findings(reports, summaries, options), nl=False)
+    for line in summaries:  # GitHub Actions also reads workflow commands from stderr.
+        click.echo(escape_workflow_commands(line) if options.format == "github" else line, err=True)
 
 
-def _print_findings(
-    reports: Sequence[RootReport],
-    options: CliOptions,
-    format_summary: Callable[[RootReport], str],
-    fails: Callable[[RootReport], bool],
-) -> None:
+def _format_findings(reports: Sequence[RootReport], summaries: Sequence[str], options: CliOptions) -> str:
+    """Format the diagnostics for a CI system. One that has no file is attributed to `kagent-render.yaml`."""
+    from kagent_render.common.diagnostics import ci
     from kagent_render.common.diagnostics.markdown import format_markdown_report
 
-    findings = [finding for report in reports for finding in _collect_findings(report, options)]
-    if options.format == "markdown":
-        named = len(reports) > 1
-        lines = [
-            format_summary_line(
-                format_summary(report), report, options, Style(), named=named, stopped=fails(report)
-            )
-            for report in reports
-        ]
-        text = format_markdown_report(findings, lines, options.max_size)
-    else:
-        text = _format_findings(findings, options.format)
-    click.echo(text, nl=False)
-
-
-def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: A002
-    from kagent_render.common.diagnostics.ci import (
-        format_github,
-        format_gitlab,
-        format_sarif,
-        load_explanations,
-    )
-
-    match format:
+    findings = []
+    for report in reports:
+        for diagnostic in visible_diagnostics(report, options):
+            if (source := diagnostic.source) is None or source.path.startswith("<"):
+                findings.append(ci.Finding(diagnostic, _repository_path(config_path(""), report)))
+            else:
+                path = _repository_path(source.path, report)
+                findings.append(ci.Finding(diagnostic, path, source.line, source.column))
+    match options.format:
+        case "markdown":
+            return format_markdown_report(findings, summaries, options.max_size)
         case "github":
-            return format_github(findings)
+            return ci.format_github(findings)
         case "gitlab":
-            return format_gitlab(findings)
+            return ci.format_gitlab(findings)
         case _:
-            return format_sarif(findings, load_explanations(), __version__, _documentation_url())
-
-
-def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Finding]:
-    """Yield each diagnostic with its file's path in the repository, for annotations in CI.
-
-    A diagnostic that has no source file is attributed to `kagent-render.yaml`.
-    """
-    from kagent_render.common.diagnostics.ci import Finding
-
-    for diagnostic in visible_diagnostics(report, options):
-        source = diagnostic.source
-        if source is None or source.path.startswith("<"):
-            yield Finding(diagnostic, _repository_path(config_path(""), report))
-        else:
-            yield Finding(diagnostic, _repository_path(source.path, report), source.line, source.column)
+            return ci.format_sarif(findings, ci.load_explanations(), __version__)
 
 
 def _repository_path(path: str, report: RootReport) -> str:
@@ -160,18 +121,6 @@ def _repository_path(path: str, report: RootReport) -> str:
     else:
         prefix = "" if root.prefix.startswith("..") else root.prefix
     return posixpath.normpath(posixpath.join(prefix, path))
-
-
-def _documentation_url() -> str | None:
-    """Return the documentation URL from the package metadata."""
-    from importlib.metadata import PackageNotFoundError, metadata
-
-    try:
-        urls = metadata(_DISTRIBUTION).get_all("Project-URL") or []
-    except PackageNotFoundError:
-        return None
-    entries = (url.partition(", ") for url in urls)
-    return next((address.rstrip("/") for name, _, address in entries if name == "Documentation"), None)
 
 
 def print_json(reports: Sequence[RootReport]) -> None:

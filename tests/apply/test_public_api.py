@@ -16,7 +16,7 @@ from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.app import serve
-from kagent_apply.server.errors import RpcFailure, to_status
+from kagent_apply.server.errors import RpcFailure, rich_status
 from kagent_apply.settings.model import Settings
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
 
@@ -68,7 +68,9 @@ def test_create_retries_only_temporary_errors(code: str, text: str, has_details:
         if len(requests) > 1:
             context.abort(grpc.StatusCode.ALREADY_EXISTS, "stop retrying")
         if has_details:
-            context.abort_with_status(to_status(RpcFailure(code, Reason.SUBSTRATE_UNAVAILABLE, text, "")))
+            status = rich_status(RpcFailure(code, Reason.SUBSTRATE_UNAVAILABLE, text, ""))
+            context.set_trailing_metadata([("grpc-status-details-bin", status.SerializeToString())])
+            context.abort(grpc.StatusCode[code], text)
         context.abort(grpc.StatusCode[code], text)
 
     methods = {"CreateAgentInstance": grpc.unary_unary_rpc_method_handler(fail)}

@@ -20,7 +20,6 @@ from kagent_apply.server.telemetry.logs import LogFormat, logging_to
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker
 from kagent_apply.server.telemetry.tracing import continue_trace
 from kagent_apply.settings.loader import ConfigFile, load_settings
-from tests.apply.server.telemetry.pairs import Index, pair
 from tests.apply.server.telemetry.scraping import new_metrics
 from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -80,17 +79,11 @@ def test_kustomization_example(tmp_path: Path) -> None:
 
 def test_readyz_example() -> None:
     shown = _json("Probes")
-    ((name, problem),) = shown["agents"].items()
-    namespace, harness, template = name.split("/")
-    broken = pair(template, problem=problem)
-    assert (namespace, harness) == ("agent-team", "python-runtime")
-    index = Index([broken])
     checks = ReadinessChecker(
         [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)], timeout=60
     )
-    answer = TestClient(probes.probe_app(new_metrics().registry, checks, index)).get("/readyz").json()
-    assert answer | {"agents": None} == shown | {"agents": None}
-    assert list(answer["agents"].values()) == [problem]
+    answer = TestClient(probes.probe_app(new_metrics().registry, checks)).get("/readyz").json()
+    assert answer == shown
 
 
 def test_log_example() -> None:

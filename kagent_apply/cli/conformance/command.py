@@ -178,10 +178,10 @@ def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    partial = path.with_name(f".{path.name}.partial")
+    from kagent_runtime.engine import write_durably
+
     try:
-        partial.write_text(text, encoding="utf-8")
-        partial.replace(path)
+        write_durably(path, text.encode())
     except OSError as error:
         raise ConfigError(f"cannot write `{path}`: {describe_os_error(error)}") from None
     click.echo(f"wrote {path}", err=True)

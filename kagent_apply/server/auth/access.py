@@ -11,7 +11,6 @@ from kagent_apply.server.auth.authn import (
     AuthenticatorChain,
     AuthMethod,
     CertificateAuth,
-    CertificateField,
     LoopbackAuth,
     StaticTokenAuth,
     parse_tokens,
@@ -82,6 +81,6 @@ def _open_methods(
         reloads.append(method.reload)
         yield method
     if settings.client_cert_identity:
-        yield CertificateAuth(tuple(map(CertificateField, settings.client_cert_identity)))
+        yield CertificateAuth(settings.client_cert_identity)
     if not settings.authenticated:
         yield LoopbackAuth()

@@ -8,11 +8,10 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from enum import StrEnum
-from typing import Annotated, Final, Literal, Protocol, Self
+from typing import Annotated, ClassVar, Final, Literal, Protocol, Self
 
 from pydantic import Field, model_validator
 
@@ -47,7 +46,6 @@ MIN_TOKEN_CHARS: Final = 32
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 _TOKEN: Final = re.compile(rf"[!-~]{{{MIN_TOKEN_CHARS},}}")
-_TOKENS_METHOD: Final = "tokens"
 
 LOCAL_CALLER: Final = Caller("local", (), "local")
 """The identity of every caller when no authentication method is configured."""
@@ -118,17 +116,9 @@ EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token
 class AuthMethod(Protocol):
     """An authentication method. Implementations must be thread-safe."""
 
-    @property
-    def name(self) -> str:
-        """The method's name in the audit log."""
-
-    @property
-    def accepts(self) -> str:
-        """A description of the expected credentials, for error hints."""
-
-    @property
-    def uses_token(self) -> bool:
-        """Whether the method checks bearer tokens."""
+    accepts: ClassVar[str]
+    """A description of the expected credentials, for error hints."""
+    uses_token: ClassVar[bool]
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
         """Identify or reject the caller, or return None to let the next method try.
@@ -150,28 +140,16 @@ class AuthenticatorChain:
     methods: tuple[AuthMethod, ...]
 
     def authenticate(self, credentials: Credentials) -> Caller:
-        """Return the caller, or raise an `AuthenticationError`."""
-        for method in self._applicable_methods(credentials):
+        """Return the caller, or raise `UnauthenticatedError` or `AuthenticationUnavailableError`."""
+        by_token = credentials.bearer is not None and any(method.uses_token for method in self.methods)
+        for method in (it for it in self.methods if it.uses_token is by_token):
             result = method.identify(credentials)
             if isinstance(result, Caller):
                 return result
             if result is not None:
                 raise UnauthenticatedError(result.message, result.hint)
-        raise UnauthenticatedError(self._failure_message(credentials), f"send {self._accepted_credentials()}")
-
-    def _applicable_methods(self, credentials: Credentials) -> Iterator[AuthMethod]:
-        by_token = self._uses_token(credentials)
-        return (method for method in self.methods if method.uses_token is by_token)
-
-    def _uses_token(self, credentials: Credentials) -> bool:
-        return credentials.bearer is not None and any(method.uses_token for method in self.methods)
-
-    def _failure_message(self, credentials: Credentials) -> str:
-        return INVALID_TOKEN.message if self._uses_token(credentials) else "authentication is required"
-
-    def _accepted_credentials(self) -> str:
-        kinds = list(dict.fromkeys(method.accepts for method in self.methods))
-        return " or ".join(kinds) or "requests to a server that has an authentication method"
+        hint = f"send {' or '.join(method.accepts for method in self.methods)}"
+        raise UnauthenticatedError(INVALID_TOKEN.message if by_token else "authentication is required", hint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,9 +165,8 @@ class StaticTokenAuth:
     """Authenticates bearer tokens against the last valid version of the `--tokens` file."""
 
     file: WatchedFile[tuple[StaticToken, ...]]
-    name: str = _TOKENS_METHOD
-    accepts: str = "a bearer token from the server's token list"
-    uses_token: bool = True
+    accepts: ClassVar[str] = "a bearer token from the server's token list"
+    uses_token: ClassVar[bool] = True
 
     def identify(self, credentials: Credentials) -> Caller | None:
         """Return the token's owner, or None if the token is not in the list."""
@@ -245,7 +222,7 @@ def parse_tokens(path: str, data: bytes) -> tuple[StaticToken, ...]:
             raise InvalidFileError(
                 FileProblem(path, line, "duplicate token", "give each entry a unique token")
             )
-        tokens[digest] = StaticToken(Caller(entry.subject, tuple(entry.groups or ()), _TOKENS_METHOD), digest)
+        tokens[digest] = StaticToken(Caller(entry.subject, tuple(entry.groups or ()), "tokens"), digest)
     return tuple(tokens.values())
 
 
@@ -258,13 +235,6 @@ _NO_IDENTITY = Rejected(
 )
 
 
-class CertificateField(StrEnum):
-    """A certificate field that can identify the caller."""
-
-    URI = "uri"
-    COMMON_NAME = "common-name"
-
-
 @dataclass(frozen=True, slots=True)
 class CertificateAuth:
     """Authenticates callers by client certificate.
@@ -272,60 +242,33 @@ class CertificateAuth:
     The caller's name is the first field in `sources` that the certificate has.
     """
 
-    sources: tuple[CertificateField, ...] = (CertificateField.URI, CertificateField.COMMON_NAME)
-    name: str = "certificate"
-    accepts: str = "a client certificate"
-    uses_token: bool = False
+    sources: tuple[str, ...] = ("uri", "common-name")
+    accepts: ClassVar[str] = "a client certificate"
+    uses_token: ClassVar[bool] = False
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
         """Identify the certificate's holder, or return None if there is no certificate."""
-        if credentials.certificate is None:
+        if (certificate := credentials.certificate) is None:
             return None
+        name = ""
         for source in self.sources:
-            if (found := _read_identity(credentials.certificate, source)) is not None:
-                return Caller(found, (), self.name) if is_valid_name(found) else _NO_IDENTITY
-        return _NO_IDENTITY
-
-
-def _read_identity(certificate: PeerCertificate, source: CertificateField) -> str | None:
-    """Return the caller's name from the certificate field `source`, or None if that field is absent.
-
-    Return an empty string if the field must be rejected, for example because it has several URIs.
-    """
-    return (
-        _read_uri(certificate.uris)
-        if source is CertificateField.URI
-        else _read_common_name(certificate.common_name)
-    )
-
-
-def _read_uri(uris: tuple[str, ...]) -> str | None:
-    """Return the certificate's URI, None if it has none, or an empty string if it has several.
-
-    SPIFFE allows only one URI (X.509-SVID, section 2).
-    """
-    if not uris:
-        return None
-    return uris[0] if len(uris) == 1 else ""
-
-
-def _read_common_name(text: str) -> str | None:
-    """Read a certificate's common name for use as the caller's identity.
-
-    A name that looks like a URI is not accepted, because it could impersonate a SPIFFE ID.
-    """
-    if not text:
-        return None
-    return "" if "://" in text else text
+            if source == "uri" and certificate.uris:
+                # SPIFFE allows only one URI (X.509-SVID, section 2).
+                name = certificate.uris[0] if len(certificate.uris) == 1 else ""
+                break
+            if source == "common-name" and certificate.common_name:
+                # A common name that looks like a URI could impersonate a SPIFFE ID.
+                name = "" if "://" in certificate.common_name else certificate.common_name
+                break
+        return Caller(name, (), "certificate") if is_valid_name(name) else _NO_IDENTITY
 
 
 @dataclass(frozen=True, slots=True)
 class LoopbackAuth:
     """Accepts loopback callers without credentials. Intended for local development."""
 
-    name: str = "local"
-    accepts: str = "the request from a loopback address"
-    uses_token: bool = False
+    accepts: ClassVar[str] = "the request from a loopback address"
+    uses_token: ClassVar[bool] = False
 
     def identify(self, credentials: Credentials) -> Caller | None:
         """Identify a client on this machine as the user `local`. Return None for a remote client."""

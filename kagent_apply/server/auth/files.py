@@ -5,7 +5,6 @@ These files can contain secrets, so errors give line numbers and never quote the
 
 from __future__ import annotations
 
-import os
 import stat
 import threading
 from collections.abc import Callable
@@ -16,6 +15,7 @@ from typing import Annotated, Any, Final, Generic, Literal, TypeVar, get_args
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
 
+from kagent_apply.errors import describe_os_error
 from kagent_apply.server.auth.model import AccessConfigError, Clock, Warn, is_valid_name
 from kagent_render.common.diagnostics.wording import unknown_field_hint
 from kagent_render.common.formats.document import Locator
@@ -66,80 +66,36 @@ class InvalidFileError(AccessConfigError):
         self.problems = problems
 
 
-@dataclass(frozen=True, slots=True)
-class FileStamp:
-    """Metadata that changes when a file is written, replaced or given new permissions."""
-
-    device: int
-    inode: int
-    size: int
-    modified: int
-    changed: int
-
-
-def read_config_file(path: str, *, private: bool) -> tuple[bytes, FileStamp]:
-    """Return a file's contents, and the metadata used to detect later changes to it.
-
-    The file must not be world-writable. A `private` file must also not be world-readable or group-writable.
+def _read_file(path: str, *, private: bool) -> bytes:
+    """Read a file that is not world-writable. A `private` one must not be world-readable or group-writable.
 
     Raises:
         InvalidFileError: The file is unreadable, too large, or has unsafe permissions.
     """
-    descriptor = _open(path)
     try:
-        status = os.fstat(descriptor)
-        _check_mode(path, status, private=private)
-        with os.fdopen(descriptor, "rb", closefd=False) as file:
-            data = file.read(MAX_FILE_BYTES + 1)
+        status = Path(path).stat()
+        if not stat.S_ISREG(status.st_mode):
+            raise _file_error(path, "not a regular file", "check the path")
+        if private and status.st_mode & _UNSAFE_MODE_BITS:
+            hint = "run `chmod 640`; in Kubernetes set `defaultMode: 0440` and `fsGroup`"
+            raise _file_error(path, "the file is group-writable or accessible to other users", hint)
+        if status.st_mode & stat.S_IWOTH:
+            raise _file_error(path, "the file is world-writable", "run `chmod o-w`")
+        if status.st_size > MAX_FILE_BYTES:
+            raise _file_error(path, "the file is larger than 1 MiB", "make it smaller")
+        return Path(path).read_bytes()
     except OSError as error:
-        raise _read_error(path, error) from None
-    finally:
-        os.close(descriptor)
-    if len(data) > MAX_FILE_BYTES:
-        raise _file_error(
-            path, f"the file is larger than {MAX_FILE_BYTES // 1024 // 1024} MiB", "make it smaller"
-        )
-    return data, _make_stamp(status)
+        message = f"cannot read the file: {describe_os_error(error)}"
+        raise _file_error(path, message, "check its path and permissions") from None
 
 
-def read_stamp(path: str) -> FileStamp | None:
-    """Return the metadata used to detect changes to a file, or None if `stat` fails.
-
-    Symlinks are followed.
-    """
+def _read_stamp(path: str) -> object:
+    """Return a value that changes when a file is written, replaced or given new permissions."""
     try:
-        return _make_stamp(Path(path).stat())
-    except (OSError, ValueError):
+        status = Path(path).stat()
+    except OSError:
         return None
-
-
-def _open(path: str) -> int:
-    try:
-        # Without O_NONBLOCK, opening a FIFO would hang.
-        return os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
-    except (OSError, ValueError) as error:
-        raise _read_error(path, error) from None
-
-
-def _check_mode(path: str, status: os.stat_result, *, private: bool) -> None:
-    if not stat.S_ISREG(status.st_mode):
-        raise _file_error(path, "not a regular file", "check the path")
-    if private and status.st_mode & _UNSAFE_MODE_BITS:
-        message = "the file is group-writable or accessible to other users"
-        raise _file_error(
-            path, message, "run `chmod 640`; in Kubernetes set `defaultMode: 0440` and `fsGroup`"
-        )
-    if status.st_mode & stat.S_IWOTH:
-        raise _file_error(path, "the file is world-writable", "run `chmod o-w`")
-
-
-def _make_stamp(status: os.stat_result) -> FileStamp:
-    return FileStamp(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
-
-
-def _read_error(path: str, error: OSError | ValueError) -> InvalidFileError:
-    cause = error.strerror if isinstance(error, OSError) and error.strerror else "invalid path"
-    return _file_error(path, f"cannot read the file: {cause.lower()}", "check its path and permissions")
+    return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
 def _file_error(path: str, message: str, hint: str) -> InvalidFileError:
@@ -162,8 +118,8 @@ class WatchedFile(Generic[T]):
         self._clock = clock
         self._private = private
         self._lock = threading.Lock()
-        self._stamp: FileStamp | None
-        self._value, self._stamp = self._load()
+        self._stamp = _read_stamp(path)
+        self._value = read(path, _read_file(path, private=private))
         self._next_poll = clock() + _POLL_SECONDS
         self._problem = ""
 
@@ -183,25 +139,17 @@ class WatchedFile(Generic[T]):
 
     def _poll(self, *, force: bool) -> None:
         self._next_poll = self._clock() + _POLL_SECONDS
-        found = read_stamp(self._path)
-        if found == self._stamp and not force:
+        previous, self._stamp = self._stamp, _read_stamp(self._path)
+        if previous == self._stamp and not force:
             return
         try:
-            self._value, self._stamp = self._load()
+            self._value = self._read(self._path, _read_file(self._path, private=self._private))
         except InvalidFileError as error:
-            self._stamp = found
-            self._report_problem(str(error))
+            if str(error) != self._problem:
+                self._warn(f"reload failed; keeping the previous version of the file: {error}")
+            self._problem = str(error)
         else:
             self._problem = ""
-
-    def _load(self) -> tuple[T, FileStamp]:
-        data, found = read_config_file(self._path, private=self._private)
-        return self._read(self._path, data), found
-
-    def _report_problem(self, problem: str) -> None:
-        if problem != self._problem:
-            self._warn(f"reload failed; keeping the previous version of the file: {problem}")
-        self._problem = problem
 
 
 class ConfigModel(BaseModel):

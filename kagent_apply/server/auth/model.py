@@ -65,15 +65,11 @@ class Caller:
     method: str = ""
 
 
-class AuthenticationError(ApplyError):
-    """The caller could not be identified. The message never contains credentials."""
+class UnauthenticatedError(ApplyError):
+    """Credentials are missing or invalid. The message never contains them."""
 
 
-class UnauthenticatedError(AuthenticationError):
-    """Credentials are missing or invalid."""
-
-
-class AuthenticationUnavailableError(AuthenticationError):
+class AuthenticationUnavailableError(ApplyError):
     """Credentials cannot be verified right now, so the caller should retry."""
 
 
@@ -81,19 +77,15 @@ class Authenticator(Protocol):
     """Identifies callers. Implementations must be thread-safe."""
 
     def authenticate(self, credentials: Credentials) -> Caller:
-        """Return the caller, or raise an `AuthenticationError`."""
+        """Return the caller, or raise `UnauthenticatedError` or `AuthenticationUnavailableError`."""
         ...
 
 
 class Authorizer(Protocol):
     """Decides what callers may do. Implementations must be thread-safe and must not block."""
 
-    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
-        """Return whether the caller may perform `verb` in `namespace`.
-
-        `name` optionally identifies the instance, share or agent concerned. This method does not check who
-        created an instance; the RPC handlers do.
-        """
+    def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
+        """Return whether the caller may perform `verb` in `namespace`. The handlers check ownership."""
         ...
 
 

@@ -7,7 +7,7 @@ import math
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 from urllib.parse import urlsplit
 
 import jwt
@@ -66,9 +66,8 @@ class OidcAuth:
     settings: Settings
     find_key: Callable[[str | None], jwt.PyJWK | None]
     reload: Callable[[], None]
-    name: str = "oidc"
-    accepts: str = "a bearer token from a trusted OIDC issuer"
-    uses_token: bool = True
+    accepts: ClassVar[str] = "a bearer token from a trusted OIDC issuer"
+    uses_token: ClassVar[bool] = True
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
         """Verify the token, or return None if it does not claim to come from this issuer."""
@@ -105,7 +104,7 @@ class OidcAuth:
         if not all(is_valid_name(name) and is_valid_name(prefix + name) for name in names):
             return INVALID_TOKEN
         subject, *groups = (prefix + name for name in names)
-        return Caller(subject, tuple(groups), self.name)
+        return Caller(subject, tuple(groups), "oidc")
 
 
 def open_issuer(settings: Settings, warn: Warn, clock: Clock) -> OidcAuth:

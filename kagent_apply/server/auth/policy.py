@@ -1,14 +1,12 @@
-"""Authorization rules: the AccessPolicy file, and the permissions that shares grant."""
+"""The AccessPolicy file and its rules."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import Annotated, Final, Literal, Self
 
 from pydantic import Field, model_validator
 
-from kagent_apply.model.instance import Permission
 from kagent_apply.server.auth.files import (
     MAX_ITEMS,
     ConfigDocument,
@@ -55,11 +53,8 @@ class Policy:
 
     rules: tuple[PolicyRule, ...]
 
-    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:  # noqa: ARG002
-        """Return whether any rule lets the caller perform `verb` in `namespace`.
-
-        The instance, share or agent in `name` is ignored, because rules apply to whole namespaces.
-        """
+    def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
+        """Return whether any rule lets the caller perform `verb` in `namespace`."""
         return any(rule.allows(caller, verb, namespace) for rule in self.rules)
 
 
@@ -79,9 +74,9 @@ class PolicyFile:
 
     file: WatchedFile[Policy]
 
-    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
+    def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
         """Return whether the current policy allows the request."""
-        return self.file.current().allows(caller, verb, namespace, name)
+        return self.file.current().allows(caller, verb, namespace)
 
 
 _Namespace = Annotated[str, require(lambda text: text == ANY or is_dns_label(text), "a namespace or `*`")]
@@ -123,25 +118,3 @@ def parse_policy(path: str, data: bytes) -> Policy:
     """Parse an AccessPolicy document, or raise `InvalidFileError`."""
     document, _ = parse_document(path, data, _AccessPolicy)
     return Policy(tuple(entry.to_rule() for entry in document.spec.rules))
-
-
-class SharedAction(StrEnum):
-    """An action on the tasks of a shared instance."""
-
-    GET = "get"
-    LIST = "list"
-    SUBSCRIBE = "subscribe"
-    SEND = "send"
-    CANCEL = "cancel"
-
-
-_READ_ACTIONS: Final = frozenset({SharedAction.GET, SharedAction.LIST, SharedAction.SUBSCRIBE})
-_PERMITTED: Final = {
-    Permission.READ_ONLY: _READ_ACTIONS,
-    Permission.READ_WRITE: _READ_ACTIONS | {SharedAction.SEND, SharedAction.CANCEL},
-}
-
-
-def share_permits(permission: Permission, action: SharedAction) -> bool:
-    """Return whether a read-only or read-write share allows `action`, such as sending a message."""
-    return action in _PERMITTED[permission]

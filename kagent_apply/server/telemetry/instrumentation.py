@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import ContextDecorator, contextmanager
 from dataclasses import dataclass
-from functools import wraps
 from typing import Any, Final, TypeVar, cast
 
 from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
-from kagent_apply.backends.substrate.transport import Transport
+from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.background import FailureLog
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_apply.server.telemetry.tracing import continue_trace, mark_failed, start_span
@@ -80,29 +79,21 @@ class InstrumentedTransport:
         """Call a Substrate API method, and record its status and duration."""
         name = call_path(method, request).removeprefix("/")
         started, code = time.monotonic(), "OK"
-        try:
-            with start_span(
-                self._tracer, name, SpanKind.CLIENT, {"rpc.system.name": "grpc", "rpc.method": name}
-            ) as span:
-                try:
-                    return self._transport.call(method, request, reply_type, timeout)
-                except Exception as error:
-                    code = _error_code(error)
-                    mark_failed(span, code)
-                    raise
-                finally:
-                    span.set_attribute("rpc.response.status_code", code)
-        finally:
-            self._metrics.record_substrate_call(method, code, time.monotonic() - started)
+        attributes = {"rpc.system.name": "grpc", "rpc.method": name}
+        with start_span(self._tracer, name, SpanKind.CLIENT, attributes) as span:
+            try:
+                return self._transport.call(method, request, reply_type, timeout)
+            except Exception as error:
+                code = error.code if isinstance(error, StatusError) else "INTERNAL"
+                mark_failed(span, code)
+                raise
+            finally:
+                span.set_attribute("rpc.response.status_code", code)
+                self._metrics.record_substrate_call(method, code, time.monotonic() - started)
 
     def close(self) -> None:
         """Close the connection to Substrate."""
         self._transport.close()
-
-
-def _error_code(error: Exception) -> str:
-    code = getattr(error, "code", None)
-    return code if isinstance(code, str) and code else "INTERNAL"
 
 
 def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
@@ -132,26 +123,13 @@ def trace_methods(component: T, name: str, tracer: Tracer) -> T:
     return _wrap_methods(component, lambda call: start_span(tracer, f"{name} {call}"))
 
 
-def _wrap_methods(component: T, around: Callable[[str], AbstractContextManager[object]]) -> T:
+def _wrap_methods(component: T, around: Callable[[str], ContextDecorator]) -> T:
     """Return a proxy for `component` that runs each public method in a `with around(method_name)` block."""
     names = [
         name
         for name in dir(type(component))
         if not name.startswith("_") and callable(getattr(component, name))
     ]
-    methods: dict[str, Any] = {
-        name: staticmethod(_wrap_method(getattr(component, name), name, around)) for name in names
-    }
+    methods: dict[str, Any] = {name: staticmethod(around(name)(getattr(component, name))) for name in names}
     methods["__getattr__"] = lambda _, name: getattr(component, name)
     return cast("T", type(f"Measured{type(component).__name__}", (), methods)())
-
-
-def _wrap_method(
-    method: Callable[..., Any], name: str, around: Callable[[str], AbstractContextManager[object]]
-) -> Callable[..., Any]:
-    @wraps(method)
-    def call(*arguments: Any, **keywords: Any) -> Any:
-        with around(name):
-            return method(*arguments, **keywords)
-
-    return call

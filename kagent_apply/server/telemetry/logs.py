@@ -16,7 +16,6 @@ import traceback
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import partial
@@ -245,12 +244,6 @@ def project_frames(trace: TracebackType | None) -> list[str]:
     return found[::-1][:_MAX_FRAMES]
 
 
-@dataclass(frozen=True, slots=True)
-class _LastLogged:
-    problem: str
-    at: float
-
-
 class Deduplicator:
     """Suppresses repeated log messages about the same problem.
 
@@ -263,7 +256,7 @@ class Deduplicator:
     ) -> None:
         self._clock = clock
         self._max_subjects = max_subjects
-        self._logged: OrderedDict[str, _LastLogged] = OrderedDict()
+        self._logged: OrderedDict[str, tuple[str, float]] = OrderedDict()
         self._lock = threading.Lock()
 
     def should_log(self, subject: str, problem: str) -> bool:
@@ -274,13 +267,13 @@ class Deduplicator:
         method assumes that the caller logs the message.
         """
         with self._lock:
-            last = self._logged.get(subject)
             if not problem:
                 return self._logged.pop(subject, None) is not None
             now = self._clock()
-            if last is not None and last.problem == problem and now - last.at < REPEAT_AFTER_SECONDS:
+            last, logged_at = self._logged.get(subject, ("", now))
+            if last == problem and now - logged_at < REPEAT_AFTER_SECONDS:
                 return False
-            self._logged[subject] = _LastLogged(problem, now)
+            self._logged[subject] = problem, now
             self._logged.move_to_end(subject)
             while len(self._logged) > self._max_subjects:
                 self._logged.popitem(last=False)

@@ -17,6 +17,7 @@ from prometheus_client import (
     Histogram,
     Metric,
     ProcessCollector,
+    disable_created_metrics,
 )
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
@@ -53,15 +54,6 @@ _TOKEN_TYPES: Final = {
 _PAIR_STATES: Final = ("serving", "behind", "not_serving")
 
 
-class _Registry(CollectorRegistry):
-    """A registry that omits the `_created` samples, which would double the number of counter series."""
-
-    def collect(self) -> Iterator[Metric]:
-        for metric in super().collect():
-            metric.samples = [sample for sample in metric.samples if not sample.name.endswith("_created")]
-            yield metric
-
-
 class Metrics:
     """The thread-safe counters, gauges and histograms of one server.
 
@@ -69,7 +61,8 @@ class Metrics:
     """
 
     def __init__(self, version: str) -> None:
-        self.registry = _Registry()
+        disable_created_metrics()  # type: ignore[no-untyped-call]  # They would double the number of series.
+        self.registry = CollectorRegistry()
         ProcessCollector(registry=self.registry)
         GCCollector(registry=self.registry)
         self._series: dict[tuple[Any, tuple[str, ...]], Any] = {}

@@ -19,15 +19,12 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.telemetry.logs import Deduplicator, redact_text
 
 _LOGGER: Final = logging.getLogger(__name__)
 
 CHECK_TIMEOUT_SECONDS: Final = 2.0
 """The total time allowed for all checks. It must be shorter than the Kubernetes probe timeout."""
-
-MAX_REPORTED_PAIRS: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +117,7 @@ def _run_check(future: Future[str], check: ReadinessCheck) -> None:
         future.set_result(f"the check failed with `{type(error).__name__}`")
 
 
-def probe_app(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions) -> Starlette:
+def probe_app(registry: CollectorRegistry, checks: ReadinessChecker) -> Starlette:
     """Return the ASGI application for `/metrics`, `/livez` and `/readyz`."""
 
     async def livez(_request: Request) -> Response:
@@ -133,23 +130,9 @@ def probe_app(registry: CollectorRegistry, checks: ReadinessChecker, revisions: 
         return Response(encode(registry), media_type=media_type)
 
     def readyz(_request: Request) -> Response:
-        readiness, pairs = checks.run(), _pair_problems(revisions)
-        document = {
-            "ready": readiness.ready,
-            "missing": readiness.missing,
-            "problems": readiness.problems,
-            "agents": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
-            "agentsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
-        }
+        readiness = checks.run()
+        document = {"ready": readiness.ready, "missing": readiness.missing, "problems": readiness.problems}
         status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
         return Response(json.dumps(document, indent=2) + "\n", status, media_type="application/json")
 
     return Starlette(routes=[Route("/metrics", metrics), Route("/livez", livez), Route("/readyz", readyz)])
-
-
-def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
-    return {
-        f"{pair.agent.namespace}/{pair.agent.harness}/{pair.agent.agent_template}": pair.problem
-        for pair in revisions.pairs()
-        if pair.problem
-    }

@@ -206,25 +206,17 @@ def load_explanations() -> dict[Reason, ReasonExplanation]:
 
 
 def format_sarif(
-    findings: Iterable[Finding],
-    explanations: Mapping[Reason, ReasonExplanation],
-    version: str,
-    docs_url: str | None = None,
+    findings: Iterable[Finding], explanations: Mapping[Reason, ReasonExplanation], version: str
 ) -> str:
-    """Format findings as a SARIF 2.1.0 log.
-
-    If `docs_url` is set to the URL of the `docs` directory, each rule links to its documentation.
-    """
+    """Format findings as a SARIF 2.1.0 log."""
     ordered = sort_by_severity(findings)
     shown = ordered[:MAX_SARIF_RESULTS]
     reasons = sorted({finding.diagnostic.reason for finding in shown})
     driver = {
         "name": "kagent-render",
         "version": version,
-        "rules": [_sarif_rule(reason, explanations[reason], docs_url) for reason in reasons],
+        "rules": [_sarif_rule(reason, explanations[reason]) for reason in reasons],
     }
-    if docs_url is not None:
-        driver["informationUri"] = docs_url
     run = {
         "tool": {"driver": driver},
         "columnKind": "unicodeCodePoints",
@@ -239,16 +231,13 @@ def format_sarif(
     return json.dumps(document, ensure_ascii=False) + "\n"
 
 
-def _sarif_rule(reason: Reason, explanation: ReasonExplanation, docs_url: str | None) -> dict[str, Any]:
-    rule = {
+def _sarif_rule(reason: Reason, explanation: ReasonExplanation) -> dict[str, Any]:
+    return {
         "id": reason.value,
         "shortDescription": {"text": explanation.summary},
         "fullDescription": {"text": explanation.description},
         "help": {"text": explanation.fix, "markdown": explanation.fix},
     }
-    if docs_url is not None:
-        rule["helpUri"] = f"{docs_url}/reference/reasons.md#{reason.lower()}"
-    return rule
 
 
 def _sarif_invocation(findings: Sequence[Finding]) -> dict[str, Any]:

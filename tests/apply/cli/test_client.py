@@ -73,28 +73,6 @@ def test_empty_table_prints_note(fakes: Fakes, command: tuple[str, ...], snapsho
     assert call(*command, "-o", "json").err == ""
 
 
-def test_list_filters_by_labels(fakes: Fakes) -> None:
-    store_instances(fakes, instance(1), instance(2, labels={"team": "b", "x": ""}))
-    for labels in (("-l", "team=b", "-l", "x="), ("-l", "team=b,x=")):
-        found = call("list", *IN, *labels, "-o", "json").json["agentInstances"]
-        assert [result["id"] for result in found] == [uuid(2)]
-
-
-@pytest.mark.parametrize(
-    ("labels", "expected"),
-    [
-        (("-l", "team"), "`team` in `--label` is not `KEY=VALUE`"),
-        (("-l", "a=1,"), "`` in `--label` is not `KEY=VALUE`"),
-        (("-l", "=1"), "`=1` in `--label` is not `KEY=VALUE`"),
-        (("-l", "a=1", "-l", "a=2"), "`--label` has the key `a` twice"),
-        (("-l", "a=1,a=1"), "`--label` has the key `a` twice"),
-    ],
-)
-def test_rejects_invalid_labels(fakes: Fakes, labels: tuple[str, ...], expected: str) -> None:
-    found = call("list", *IN, *labels)
-    assert (found.status, found.err.splitlines()[-1]) == (2, f"Error: {expected}")
-
-
 def test_json_and_yaml_output(fakes: Fakes) -> None:
     store_instances(fakes, instance(1))
     as_json = call("get", *IN, uuid(1), "-o", "json").json

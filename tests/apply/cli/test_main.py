@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 import sys
-import tomllib
-from importlib.metadata import packages_distributions
 from pathlib import Path
 
 import pytest
 
 from bench.instance_service import commit_example
-from kagent_apply.cli.main import COMMANDS, is_extra_module
+from kagent_apply.cli.main import COMMANDS
 from kagent_apply.settings.loader import SETTING_NAMES, flag_name
 from tests.apply.cli.calling import call
 from tests.support import REPOSITORY
@@ -142,19 +139,3 @@ def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp
 def test_help_needs_no_extra(arguments: tuple[str, ...]) -> None:
     command = [sys.executable, "-c", _BLOCKED.format(missing="grpc"), *arguments]
     assert subprocess.run(command, capture_output=True, cwd=REPOSITORY).returncode == 0
-
-
-def test_extra_modules_match_pyproject() -> None:
-    project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
-    declared = {re.split(r"[\[>]", line)[0] for line in project["optional-dependencies"]["apply"]}
-    declared = {name.replace("-", separator) for name in declared - {"kagent-gitops"} for separator in "-_"}
-    found = {name for name, packages in packages_distributions().items() if declared & set(packages)}
-    assert {name for name in found if name[0] != "_" and not is_extra_module(name)} == {"google"}
-
-
-@pytest.mark.parametrize(
-    ("module", "expected"),
-    [("grpc", True), ("grpc.aio", True), ("google.rpc", True), ("google.protobuf", False), ("yaml", False)],
-)
-def test_is_extra_module(module: str, expected: bool) -> None:
-    assert is_extra_module(module) == expected

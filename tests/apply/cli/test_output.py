@@ -70,32 +70,6 @@ def test_one_line_per_label() -> None:
     assert [line for line in lines if "=" in line] == ["labels    a=1", "          b=2"]
 
 
-def test_long_word_moves_below_its_name() -> None:
-    found = make_instance()
-    lines = format_instance(found, NOW, screen(80)).splitlines()
-    index = lines.index("revision")
-    assert lines[index + 1] == f"  {found.prepared_revision}"
-    assert f"revision  {found.prepared_revision}" in format_instance(found, NOW, screen(81)).splitlines()
-
-
-def test_long_text_wraps_with_indent() -> None:
-    found = make_instance()
-    found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 5
-    lines = format_instance(found, NOW, screen(80)).splitlines()
-    index = next(number for number, line in enumerate(lines) if line.startswith("failure"))
-    wrapped = [lines[index].removeprefix("failure   "), *(line[10:] for line in lines[index + 1 : index + 2])]
-    assert " ".join(wrapped) == f"ActorRefused: {'one word after another ' * 5}".strip()
-    assert lines[index + 1].startswith("          ")
-    assert max(map(len, lines)) <= 80
-
-
-@pytest.mark.parametrize("width", [None, 500])
-def test_no_wrapping_in_pipe_or_wide_terminal(width: int | None) -> None:
-    found = make_instance()
-    found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 15
-    assert len(format_instance(found, NOW, screen(width)).splitlines()) == 8
-
-
 def test_problems_follow_table_on_terminal() -> None:
     good = revisions_pb2.Pair(**AGENT, serving="a" * 12, committed="a" * 12, commit="c" * 40)
     bad = revisions_pb2.Pair(**{**AGENT, "agent_template": "x"}, committed="b" * 12, problem="p " * 60 + "p")
@@ -123,8 +97,10 @@ def test_problems_follow_table_on_terminal() -> None:
     ],
 )
 def test_format_age(seconds: int, expected: str) -> None:
-    assert format_age(NOW - timedelta(seconds=seconds), NOW) == expected
+    assert format_age(Timestamp(seconds=int(NOW.timestamp()) - seconds), NOW) == expected
 
 
 def test_format_time() -> None:
-    assert format_time(NOW - timedelta(hours=2), NOW) == "2026-11-30 10:00:00 UTC, 2h ago"
+    assert (
+        format_time(Timestamp(seconds=int(NOW.timestamp()) - 7_200), NOW) == "2026-11-30 10:00:00 UTC, 2h ago"
+    )

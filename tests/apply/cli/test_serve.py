@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import logging
 import os
 import pty
 import re
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,17 +17,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.cli.serve import print_banner, summarize_settings
-from kagent_apply.server.signals import SignalQueue
 from kagent_apply.settings.loader import load_settings
 from tests.apply.cli.calling import call
 from tests.running import Run
-from tests.support import REPOSITORY, skip_or_fail
+from tests.support import REPOSITORY
 
 CREATE = ("create", "payments/python-runtime/triage", "--request-id", "x")
 SUSPEND = ("suspend", "-n", "payments", "00000000-0000-4000-8000-000000000001")
@@ -128,19 +124,6 @@ def test_sigterm_drains_requests(tmp_path: Path) -> None:
         assert served.refreshed.read_text() == "closed\n"
 
 
-def test_signal_that_is_handled_late_does_not_count_twice() -> None:
-    signals = SignalQueue()
-    signals.mark_serving()
-    with (
-        patch("kagent_apply.server.signals.time", monotonic=itertools.count(step=3).__next__),
-        patch("kagent_apply.server.signals.os") as system,
-    ):
-        signals.receive(signal.SIGTERM)
-        signals.handle(signal.SIGTERM, None)
-    assert system.mock_calls == []
-    assert signals.next() == signal.SIGTERM
-
-
 @pytest.mark.process
 def test_sighup_reloads(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
@@ -172,29 +155,6 @@ def test_second_signal_exits_immediately(tmp_path: Path) -> None:
         served.wait_for("requested")
         while served.process.poll() is None:
             served.signal(signal.SIGTERM)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                served.process.wait(0.2)
-        assert served.end() == -signal.SIGTERM
-        thread.join(TIMEOUT)
-
-
-@pytest.mark.process
-@pytest.mark.server
-def test_second_signal_exits_as_pid_1(tmp_path: Path) -> None:
-    """Default signal actions do not apply to PID 1; see pid_namespaces(7)."""
-    unshare = shutil.which("unshare")
-    if unshare is None or os.geteuid():
-        skip_or_fail("requires `unshare` and root")
-    alone = (str(unshare), "--pid", "--fork", "--kill-child")
-    with serving(tmp_path, *HERE, "--drain", "600", wrapper=alone) as served:
-        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        thread.start()
-        served.wait_for("requested")
-        started = served.process.pid
-        first = int(Path(f"/proc/{started}/task/{started}/children").read_text())
-        while served.process.poll() is None:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(first, signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 served.process.wait(0.2)
         assert served.end() == 128 + signal.SIGTERM

@@ -217,10 +217,10 @@ class FakeAuthorizer:
     """Denies the verbs, namespaces and subjects in `forbidden`, and records each check."""
 
     forbidden: set[str] = field(default_factory=set)
-    calls: list[tuple[str, str, str]] = field(default_factory=list)
+    calls: list[tuple[str, str]] = field(default_factory=list)
 
-    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
-        self.calls.append((verb.value, namespace, name))
+    def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
+        self.calls.append((verb.value, namespace))
         return not {verb.value, namespace, caller.subject} & self.forbidden
 
 

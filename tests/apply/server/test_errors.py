@@ -60,7 +60,7 @@ INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("ListAgentInstanceShares", {**NAME, "page": {"limit": 500}}, ["page.limit"]),
     ("RevokeAgentInstanceShare", {"namespace": "payments"}, ["share_id"]),
     ("ListRevisions", {"namespace": "a/b"}, ["namespace"]),
-    ("ListRevisions", {"page": {"limit": 101, "page_token": "YQ"}}, ["page.limit", "page.page_token"]),
+    ("ListRevisions", {"page": {"limit": 101}}, ["page.limit"]),
     ("ListActorTemplatesInUse", {}, ["namespace"]),
 ]
 
@@ -113,7 +113,8 @@ def test_every_method_requires_its_verb(fakes: Fakes, client: Client, name: str)
     fakes.store.rows = {uuid(1): instance()}
     fakes.policy.forbidden = {verb}
     reply = client.call(name, **VALID[name])
-    assert fakes.policy.calls == [(verb, "payments", resource)]
+    assert fakes.policy.calls == [(verb, "payments")]
+    assert fakes.records.rows[-1].name == resource
     assert (reply.code, reply.details["ErrorInfo"].reason) == ("PERMISSION_DENIED", "NOT_ALLOWED")
     assert f"`{verb}`" in reply.text
     assert "`payments`" in reply.text
@@ -124,7 +125,7 @@ def test_namespaces_are_filtered_by_permission(fakes: Fakes, client: Client) -> 
     fakes.store.templates = {"payments": ["a"], "other": ["b"]}
     fakes.policy.forbidden = {"bob"}
     assert client.call("ListNamespaces", token="ann").message.namespaces == ["other", "payments"]
-    assert fakes.policy.calls == [("list", "other", ""), ("list", "payments", "")]
+    assert fakes.policy.calls == [("list", "other"), ("list", "payments")]
     assert client.call("ListNamespaces", token="bob").message.namespaces == []
 
 

@@ -19,7 +19,6 @@ from tests.apply.server.serving import Client, serving
 
 SERVICES = [
     "grpc.health.v1.Health",
-    "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
     "kagent.api.v1alpha1.AgentInstanceService",
     "kagent.api.v1alpha1.CheckpointService",
@@ -41,10 +40,10 @@ def test_client_can_discover_and_call_method(fakes: Fakes, client: Client) -> No
     assert reply.agent_instance.agent_template.name == "triage"
 
 
-def reflect(client: Client, version: str, *requests: Any) -> Iterator[Any]:
-    """Send requests to one version of the reflection service."""
+def reflect(client: Client, *requests: Any) -> Iterator[Any]:
+    """Send requests to the reflection service."""
     stream = client.channel.stream_stream(
-        f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo",
+        "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
         request_serializer=reflection_pb2.ServerReflectionRequest.SerializeToString,
         response_deserializer=reflection_pb2.ServerReflectionResponse.FromString,
     )
@@ -52,13 +51,10 @@ def reflect(client: Client, version: str, *requests: Any) -> Iterator[Any]:
     return replies
 
 
-@pytest.mark.parametrize("version", ["v1", "v1alpha"])
 @pytest.mark.parametrize("service", SERVICES)
-def test_describes_every_listed_service(client: Client, version: str, service: str) -> None:
+def test_describes_every_listed_service(client: Client, service: str) -> None:
     request = reflection_pb2.ServerReflectionRequest
-    listed, described = reflect(
-        client, version, request(list_services=""), request(file_containing_symbol=service)
-    )
+    listed, described = reflect(client, request(list_services=""), request(file_containing_symbol=service))
     assert [found.name for found in listed.list_services_response.service] == SERVICES
     files = [
         FileDescriptorProto.FromString(data)
@@ -85,11 +81,10 @@ def _in_order(files: list[FileDescriptorProto]) -> list[FileDescriptorProto]:
     return list(reversed(ordered.values()))
 
 
-@pytest.mark.parametrize("version", ["v1", "v1alpha"])
-def test_unknown_symbol_is_not_found(client: Client, version: str) -> None:
+def test_unknown_symbol_is_not_found(client: Client) -> None:
     request = reflection_pb2.ServerReflectionRequest
     requests = [request(file_containing_symbol="a.B"), request(file_by_filename="x"), request()]
-    codes = [reply.error_response.error_code for reply in reflect(client, version, *requests)]
+    codes = [reply.error_response.error_code for reply in reflect(client, *requests)]
     assert codes == [5, 5, 3]
 
 
@@ -97,7 +92,7 @@ def test_idle_reflection_streams_do_not_block_rpcs() -> None:
     with serving(Fakes(), ServerLimits()) as (server, client):
         silent = [grpc.insecure_channel(f"127.0.0.1:{server.port}") for _ in range(2)]
         streams = [
-            channel.stream_stream("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")(
+            channel.stream_stream("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo")(
                 _never(), timeout=60
             )
             for channel in silent

@@ -41,7 +41,6 @@ OTHERS = {
     "pair": finding(pair=PAIR),
 }
 
-DOCS_URL = "https://example.com/docs"
 EXPLANATIONS = load_explanations()
 
 
@@ -165,8 +164,8 @@ def test_gitlab_fingerprints_are_unique() -> None:
     assert json.loads(format_gitlab([])) == []
 
 
-def sarif(*findings: Finding, pages: str | None = DOCS_URL) -> Any:
-    return json.loads(format_sarif(findings, EXPLANATIONS, "1.2.3", pages))
+def sarif(*findings: Finding) -> Any:
+    return json.loads(format_sarif(findings, EXPLANATIONS, "1.2.3"))
 
 
 def sarif_run(*findings: Finding) -> Any:
@@ -221,13 +220,8 @@ def test_sarif_documents_each_reported_rule() -> None:
     assert [rules[result["ruleIndex"]]["id"] for result in run["results"]] == [
         result["ruleId"] for result in run["results"]
     ]
-    assert rules[1]["helpUri"] == "https://example.com/docs/reference/reasons.md#lockstale"
     assert rules[1]["help"]["text"] == EXPLANATIONS[Reason.LOCK_STALE].fix
     assert rules[1]["shortDescription"]["text"] == EXPLANATIONS[Reason.LOCK_STALE].summary
-
-
-def test_sarif_omits_help_uri_without_docs_url() -> None:
-    assert "helpUri" not in format_sarif([finding()], EXPLANATIONS, "1.2.3")
 
 
 @pytest.mark.parametrize("path", ["a b/ü.yaml", "a%20b.yaml", "a:b.yaml", "a?b#c.yaml", "tab\tline\n.yaml"])

@@ -7,6 +7,7 @@ import hmac
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 import trustme
@@ -18,7 +19,6 @@ from kagent_apply.server.auth.authn import (
     AuthenticatorChain,
     AuthMethod,
     CertificateAuth,
-    CertificateField,
     LoopbackAuth,
     Rejected,
     StaticTokenAuth,
@@ -47,8 +47,8 @@ class FakeTokenAuth:
     token: str
     rejected: str = ""
     name: str = "known"
-    accepts: str = "a token that is known"
-    uses_token: bool = True
+    accepts: ClassVar[str] = "a token that is known"
+    uses_token: ClassVar[bool] = True
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
         if credentials.bearer == self.rejected:
@@ -108,9 +108,9 @@ def test_invalid_credentials_do_not_fall_back(
     assert "guess" not in f"{caught.value} {caught.value.hint}"
 
 
-def test_hint_lists_each_accepted_credential_once() -> None:
+def test_hint_lists_each_accepted_credential() -> None:
     with pytest.raises(UnauthenticatedError) as caught:
-        AuthenticatorChain((FIRST, SECOND, BY_CERTIFICATE)).authenticate(Credentials())
+        AuthenticatorChain((FIRST, BY_CERTIFICATE)).authenticate(Credentials())
     assert caught.value.hint == "send a token that is known or a client certificate"
 
 
@@ -137,7 +137,7 @@ def test_credentials_repr_hides_token() -> None:
 def test_certificate_identity(
     certificate: PeerCertificate, sources: tuple[str, ...], subject: str | None
 ) -> None:
-    method = CertificateAuth(tuple(CertificateField(source) for source in sources))
+    method = CertificateAuth(tuple(sources))
     found = method.identify(Credentials(None, certificate))
     assert (found.subject if isinstance(found, Caller) else None) == subject
     assert found is not None

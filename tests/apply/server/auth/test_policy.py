@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.model.instance import Permission
 from kagent_apply.server.auth.files import InvalidFileError, WatchedFile
 from kagent_apply.server.auth.model import Caller, Verb
 from kagent_apply.server.auth.policy import (
@@ -17,10 +16,8 @@ from kagent_apply.server.auth.policy import (
     Policy,
     PolicyFile,
     PolicyRule,
-    SharedAction,
     default_policy,
     parse_policy,
-    share_permits,
 )
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 
@@ -65,9 +62,7 @@ PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
     ],
 )
 def test_rule_matching(caller: Caller, verb: str, namespace: str, allowed: bool) -> None:
-    assert (
-        parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace, "x") is allowed
-    )
+    assert parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace) is allowed
 
 
 @pytest.mark.parametrize("verb", list(Verb))
@@ -156,18 +151,3 @@ def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: 
 
 def test_wildcard_excludes_all_creators() -> None:
     assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)
-
-
-@pytest.mark.parametrize(
-    ("action", "read_only"),
-    [
-        (SharedAction.GET, True),
-        (SharedAction.LIST, True),
-        (SharedAction.SUBSCRIBE, True),
-        (SharedAction.SEND, False),
-        (SharedAction.CANCEL, False),
-    ],
-)
-def test_share_permissions(action: SharedAction, read_only: bool) -> None:
-    assert share_permits(Permission.READ_ONLY, action) is read_only
-    assert share_permits(Permission.READ_WRITE, action)

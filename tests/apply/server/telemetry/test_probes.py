@@ -17,13 +17,12 @@ from kagent_apply.loop import run_on_loop
 from kagent_apply.server.http_listener import HttpListener
 from kagent_apply.server.telemetry.metrics import PairMetrics
 from kagent_apply.server.telemetry.probes import (
-    MAX_REPORTED_PAIRS,
     ReadinessCheck,
     ReadinessChecker,
     probe_app,
 )
 from tests.apply.server.serving import wait_until
-from tests.apply.server.telemetry.pairs import Index, pair
+from tests.apply.server.telemetry.pairs import Index
 from tests.apply.server.telemetry.scraping import new_metrics, parse_metrics, value
 
 
@@ -134,7 +133,7 @@ def served() -> Iterator[Probes]:
         timeout=60,
     )
     with contextlib.closing(HttpListener("127.0.0.1:0", "--metrics-listen", None)) as listener:
-        run_on_loop(listener.start(probe_app(metrics.registry, checks, index)))
+        run_on_loop(listener.start(probe_app(metrics.registry, checks)))
         yield Probes(int(listener.url.rpartition(":")[2]), index, failures)
         run_on_loop(listener.stop())
 
@@ -173,21 +172,8 @@ def test_readyz_reports_failed_checks(
     assert served.get("/livez") == (200, "ok\n")
 
 
-def test_broken_pairs_do_not_affect_readiness(served: Probes) -> None:
-    served.index.listed = [pair("a"), *(pair(f"b{number}", problem="in conflict") for number in range(150))]
-    status, body = served.get("/readyz?verbose")
-    document = json.loads(body)
-    assert status == 200
-    assert document["agents"]["team/python/b0"] == "in conflict"
-    assert "team/python/a" not in document["agents"]
-    assert (len(document["agents"]), document["agentsLeftOut"]) == (
-        MAX_REPORTED_PAIRS,
-        150 - MAX_REPORTED_PAIRS,
-    )
-
-
 def test_handler_error_is_not_disclosed(served: Probes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Index, "pairs", lambda *_: _raise())
-    status, body = served.get("/readyz")
+    status, body = served.get("/metrics")
     assert status == 500
     assert "hunter2" not in body

@@ -16,6 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from opentelemetry.trace import NoOpTracer, Tracer
 
+from kagent_apply.backends.substrate.transport import StatusError
 from kagent_apply.errors import ConfigError
 from kagent_apply.server.telemetry.instrumentation import (
     InstrumentedTransport,
@@ -115,12 +116,6 @@ def test_forwarded_headers_are_always_valid_metadata(metadata: list[tuple[str, s
     assert all(text.isascii() and text.isprintable() for text in headers.values())
 
 
-class StatusError(Exception):
-    """A transport error with a gRPC status."""
-
-    code = "UNAVAILABLE"
-
-
 class Control:
     """A transport that forwards calls over a channel, except that GetActor fails."""
 
@@ -129,7 +124,7 @@ class Control:
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         if method == "GetActor":
-            raise StatusError
+            raise StatusError("UNAVAILABLE")
         send = self._channel.unary_unary("/substrate.ateapi.v1.Control/CreateActor")
         send(b"", timeout=timeout, metadata=outgoing_headers())
         return reply_type()
