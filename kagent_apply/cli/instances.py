@@ -52,8 +52,10 @@ def retry_reporter() -> Callable[[RequestError], None]:
 
 @client_command("create")
 @click.argument("agent", default="")
+@click.option("--template", default="", metavar="NAME", help="Name of the AgentTemplate, instead of AGENT.")
+@click.option("--harness", default="", metavar="NAME", help="Name of the Harness. Use with --template.")
 @request_id_option
-def create(context: ClientContext, agent: str, request_id: str | None) -> None:
+def create(context: ClientContext, agent: str, template: str, harness: str, request_id: str | None) -> None:
     """Create an instance of an agent and wait until it is ready.
 
     AGENT is NAME, NAMESPACE/NAME or NAMESPACE/HARNESS/NAME. Omit it if there is only one agent.
@@ -61,7 +63,10 @@ def create(context: ClientContext, agent: str, request_id: str | None) -> None:
     Repeating the command with the same --request-id returns the same instance. If the server is
     unavailable, the command retries until --timeout expires.
     """
+    if (agent and template) or (harness and not template):
+        raise click.UsageError("give either AGENT, or `--template` with an optional `--harness`")
     namespace = context.namespace
+    agent = "/".join(filter(None, (namespace, harness, template))) if harness else agent or template
     source = click.get_current_context().get_parameter_source("namespace")
     if source is ParameterSource.COMMANDLINE and agent.count("/") == 2 and agent.split("/")[0] != namespace:
         raise click.UsageError(f"`{agent}` is not in the namespace `{namespace}`")
@@ -113,15 +118,24 @@ def print_instance(context: ClientContext, instance: AgentInstance) -> None:
 
 @client_command("list")
 @click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
+@click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
 @click.option("--outdated", is_flag=True, help="List only those of an earlier revision or a removed agent.")
 @limit_option
 def list_instances(
-    context: ClientContext, all_namespaces: bool, all_creators: bool, outdated: bool, limit: int
+    context: ClientContext,
+    all_namespaces: bool,
+    labels: tuple[str, ...],
+    all_creators: bool,
+    outdated: bool,
+    limit: int,
 ) -> None:
     """List your instances, sorted by namespace and ID."""
     namespace = "" if all_namespaces else context.namespace
-    response = context.client.list_instances(namespace, all_creators=all_creators, limit=limit)
+    selector = _parse_labels(labels)
+    response = context.client.list_instances(
+        namespace, labels=selector, all_creators=all_creators, limit=limit
+    )
     notes = find_outdated(context.client, namespace, response.agent_instances)
     if outdated:
         kept = [it for it in response.agent_instances if it.id in notes]
@@ -133,6 +147,18 @@ def list_instances(
     context.print_response(response, table)
     empty_message = "no instances found" if all_creators else "you have no matching instances"
     context.print_list_notes(instances, response.page.next_page_token, empty_message)
+
+
+def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
+    labels: dict[str, str] = {}
+    for label in (part for argument in arguments for part in argument.split(",")):
+        key, equals, value = label.partition("=")
+        if not key or not equals:
+            raise click.UsageError(f"`{label}` in `--label` is not `KEY=VALUE`")
+        if key in labels:
+            raise click.UsageError(f"`--label` has the key `{key}` twice")
+        labels[key] = value
+    return labels
 
 
 @client_command("revisions")

@@ -98,7 +98,9 @@ class GrpcListener:
         """Start accepting RPCs."""
         self._add(f"/{HEALTH_SERVICE}/Check", self._check_health, streams=False)
         self._add(f"/{HEALTH_SERVICE}/Watch", self._watch_health, streams=True)
-        self._add(f"/{reflection.SERVICE_NAME}/ServerReflectionInfo", self._reflect, streams=True)
+        for version in ("v1", "v1alpha"):  # Their messages have the same wire format.
+            path = f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
+            self._add(path, self._reflect, streams=True)
         await self._health.start(self._names)
         await self._server.start()
 

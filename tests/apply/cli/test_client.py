@@ -23,7 +23,7 @@ from tests.apply.cli.calling import call
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
 
 IN = ("-n", "payments")
-CREATE = ("create", *IN, "payments/python-runtime/triage")
+CREATE = ("create", *IN, "--harness", "python-runtime", "--template", "triage")
 AGE = timedelta(hours=3, minutes=20)
 
 
@@ -71,6 +71,28 @@ def test_empty_table_prints_note(fakes: Fakes, command: tuple[str, ...], snapsho
     store_instances(fakes, *([instance(1)] if command[0] == "share" else []))
     assert call(*command).err == snapshot
     assert call(*command, "-o", "json").err == ""
+
+
+def test_list_filters_by_labels(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1), instance(2, labels={"team": "b", "x": ""}))
+    for labels in (("-l", "team=b", "-l", "x="), ("-l", "team=b,x=")):
+        found = call("list", *IN, *labels, "-o", "json").json["agentInstances"]
+        assert [result["id"] for result in found] == [uuid(2)]
+
+
+@pytest.mark.parametrize(
+    ("labels", "expected"),
+    [
+        (("-l", "team"), "`team` in `--label` is not `KEY=VALUE`"),
+        (("-l", "a=1,"), "`` in `--label` is not `KEY=VALUE`"),
+        (("-l", "=1"), "`=1` in `--label` is not `KEY=VALUE`"),
+        (("-l", "a=1", "-l", "a=2"), "`--label` has the key `a` twice"),
+        (("-l", "a=1,a=1"), "`--label` has the key `a` twice"),
+    ],
+)
+def test_rejects_invalid_labels(fakes: Fakes, labels: tuple[str, ...], expected: str) -> None:
+    found = call("list", *IN, *labels)
+    assert (found.status, found.err.splitlines()[-1]) == (2, f"Error: {expected}")
 
 
 def test_json_and_yaml_output(fakes: Fakes) -> None:

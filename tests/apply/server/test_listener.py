@@ -40,7 +40,7 @@ GET = "/kagent.api.v1alpha1.AgentInstanceService/GetAgentInstance"
 CREATE_PATH = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
 UNSERVED = "/kagent.api.v1alpha1.CheckpointService/RenameCheckpoint"
 WATCH = "/grpc.health.v1.Health/Watch"
-REFLECTION = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
+REFLECTION = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
 
 
 @pytest.mark.parametrize(("requested", "expected"), [(None, 300), (150, 150), (4_000, 300)])
