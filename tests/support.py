@@ -60,26 +60,6 @@ def find_go() -> str:
 
 
 @functools.cache
-def go_tool(package: str, version: str) -> Path:
-    """Build a published Go command and cache the binary by version."""
-    target = Path(tempfile.gettempdir()) / f"kagent-tool-{package.replace('/', '-')}-{version}"
-    if not target.exists():
-        with tempfile.TemporaryDirectory() as directory:
-            result = subprocess.run(
-                [find_go(), "install", f"{package}@{version}"],
-                capture_output=True,
-                text=True,
-                env={**_GO_ENVIRONMENT, "GOBIN": directory},
-            )
-            if result.returncode:
-                skip_or_fail(f"the Go toolchain could not build {package}: {result.stderr[-2000:]}")
-            (built,) = Path(directory).iterdir()
-            shutil.move(built, partial := target.with_suffix(f".{os.getpid()}"))
-        partial.replace(target)
-    return target
-
-
-@functools.cache
 def go_module(module: str, version: str) -> Path:
     """Download a Go module and return its directory."""
     with tempfile.TemporaryDirectory() as directory:

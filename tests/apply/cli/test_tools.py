@@ -192,6 +192,7 @@ def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path
             "status 3: No config. (MCP_COMMAND_EXITED)",
         ),
         (["--mcp", "cluster=echo hello"], "(MCP_COMMAND_INVALID_OUTPUT)"),
+        (["--mcp", "cluster=http://127.0.0.1:1/mcp"], "(MCP_SERVER_FAILED)"),
         (["clustre"], "(MCP_SERVER_UNKNOWN)\n  hint: did you mean `cluster`?"),
     ],
 )
@@ -199,6 +200,16 @@ def test_failed_pin_keeps_the_file(project: Path, arguments: list[str], expected
     before, done = (project / PIN).read_text(), call("tools", "pin", *arguments)
     assert (done.status, done.err.count("error:"), (project / PIN).read_text()) == (2, 1, before)
     assert expected in done.err
+
+
+@pytest.mark.process
+def test_chat_reports_a_replacement_that_is_down(project: Path) -> None:
+    (project / PIN).unlink()
+    with scripted_model(lambda _: "Hello") as model:
+        done = call(
+            "run", "--base-url", model.url, "--mcp", "cluster=http://127.0.0.1:1/mcp", stdin=b"/tools\n"
+        )
+    assert (done.status, "(MCP_SERVER_FAILED)" in done.out + done.err) == (0, True), done.err
 
 
 def test_pin_shows_the_error_that_hides_a_binding(project: Path) -> None:
@@ -220,7 +231,9 @@ def test_replacement_gets_a_secret_only_on_request(project: Path, tmp_path: Path
     header = "headersFrom: [{name: x-key, valueFrom: {type: Secret, name: tools, key: k}}], url:"
     edit(project / "agents/cluster.yaml", "url:", header)
     (tmp_path / "secrets").write_text("{kind: Secret, metadata: {name: tools}, stringData: {k: hunter2}}")
-    assert "`--secrets`" in call("tools", "pin").err
+    missing = call("tools", "pin")
+    assert (missing.status, "(MCP_SECRET_MISSING)" in missing.err) == (2, True)
+    assert "`--secrets`" in missing.err
     with serving_mcp(["read"]) as server:
         arguments = "tools", "pin", "--secrets", str(tmp_path / "secrets"), "--mcp"
         assert "need `/mcp`" in call(*arguments, f"cluster={server.url.removesuffix('/mcp')}").err

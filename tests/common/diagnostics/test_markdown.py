@@ -13,7 +13,6 @@ from markdown_it import MarkdownIt
 from kagent_render.common.diagnostics.ci import Finding
 from kagent_render.common.diagnostics.markdown import (
     MAX_COMMENT_BYTES,
-    MIN_REPORT_BYTES,
     code_span,
     escape_prose,
     format_markdown_report,
@@ -113,7 +112,7 @@ def test_any_text_becomes_a_single_code_span(text: str) -> None:
     assert kinds == (["text", "code_inline", "text"] if span else ["text"])
 
 
-@pytest.mark.parametrize("size", [MIN_REPORT_BYTES, 10_000, MAX_COMMENT_BYTES])
+@pytest.mark.parametrize("size", [2_048, 10_000, MAX_COMMENT_BYTES])
 def test_respects_size_limit_and_counts_omitted_findings(size: int) -> None:
     found = [*many(300, Severity.WARNING), *many(700), finding("ü" * 9_000, path="é" * 9_000)]
     text = format_markdown_report(found, ["ü" * 5_000] * 300, size)
