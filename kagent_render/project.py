@@ -224,7 +224,7 @@ class CheckResult:
 
     @property
     def tests(self) -> AgentTests:
-        """The project's test cases and their transcripts, read anew."""
+        """The project's test cases and their transcripts, read again on each access."""
         from kagent_render.pipeline.agent_tests import AgentTests
 
         return AgentTests(self.report)

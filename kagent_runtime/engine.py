@@ -58,7 +58,7 @@ class Turn:
         conversation: The A2A context ID. It changes in a fork.
         usage: The tokens that the task has used so far. The engine adds to it.
         drifted: The names of the MCP servers whose tools differ from their pins.
-        notices: What `notify` has told the user during this task.
+        notices: The messages that `notify` has sent during this task.
     """
 
     text: str

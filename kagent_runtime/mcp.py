@@ -98,7 +98,7 @@ class Servers:
 
 @dataclass(slots=True)
 class _KnownSession:
-    """The session that one agent's model counts on, and the number of the request that first tells it."""
+    """The MCP session that an agent's model assumes, and the first model request that mentions it."""
 
     identity: str
     since_request: int = 0

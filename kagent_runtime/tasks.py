@@ -270,8 +270,8 @@ class Actor:
         Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
         has given up on the previous one.
 
-        `previous` is the ID of the last task in the gateway's history, or empty if that has none. The user is
-        told if this actor has run a later one.
+        `previous` is the ID of the last task in the gateway's history, or empty if there is none. The user
+        gets a notice if this actor has run a later task.
 
         Raises:
             InvalidAnswerError: The task is waiting, and the message does not answer it.

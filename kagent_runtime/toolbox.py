@@ -18,7 +18,7 @@ _REJECTED_AT_TOP: Final = ("allOf", "anyOf", "oneOf", "not", "enum", "const", "i
 """The keywords that OpenAI or Anthropic reject at the top level of an input schema."""
 
 _DIALECT_SPECIFIC: Final = re.compile(r"\\|\(\?")
-"""Escapes and special groups in a `pattern`. Servers based on llama.cpp fail the whole request on many."""
+"""Escapes and special groups in a `pattern`. Many of them make llama.cpp servers reject the request."""
 
 _MAPS_OF_SCHEMAS: Final = ("properties", "patternProperties", "$defs", "definitions")
 _SUBSCHEMAS: Final = ("items", "prefixItems", "allOf", "anyOf", "oneOf")

@@ -243,7 +243,7 @@ class Development:
     secrets: Path | None
 
     def has_new_edits(self, instance_id: str) -> bool:
-        """Return whether files were edited since the last call, so that they differ from the instance."""
+        """Return whether edits since the last call would change the revision that the instance runs."""
         if not self.workspace.has_edits():
             return False
         try:

@@ -429,7 +429,7 @@ class BackgroundLoops:
     def drain(self, timeout: float) -> bool:
         """Stop executing operations. Return whether all of them stopped and their leases were released.
 
-        Running operations get half of `timeout` to finish. They are then told to stop, and get the other
+        Running operations get half of `timeout` to finish. They are then asked to stop, and get the other
         half to complete their current Substrate call.
         """
         executor = self._executor

@@ -1,4 +1,4 @@
-"""Check what `serve` needs, with the code that it starts with, but without changing anything."""
+"""Check the prerequisites of `serve` by running its startup code, without changing anything."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ Findings = Iterator[Finding]
 def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Finding]]:
     """Yield the findings of each check that applies to `settings`, with the name of the check.
 
-    `directory` is the server's state directory. Whatever a check must write goes to a temporary one.
+    `directory` is the server's state directory. Checks write only to a temporary directory.
     """
     with tempfile.TemporaryDirectory() as scratch:
         doctor = _Doctor(settings, directory, Path(scratch))
@@ -87,7 +87,7 @@ def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Findi
 
 
 class _Doctor:
-    """The checks. Each yields findings or raises a startup error. Later ones use what `check_agents` read."""
+    """The checks, which yield findings or raise a startup error. Some need `check_agents` to run first."""
 
     def __init__(self, settings: Settings, directory: Path, scratch: Path) -> None:
         self._settings, self._directory, self._scratch = settings, directory, scratch
@@ -102,7 +102,7 @@ class _Doctor:
         if url.startswith("sqlite:"):
             _require_writable(Path(url.removeprefix("sqlite:///")), "--store")
         check_store(url, self._scratch)
-        yield Finding("ok", "it can be opened and migrated")
+        yield Finding("ok", "the database can be opened and migrated")
 
     def check_certificates(self) -> Findings:
         if tls := ServerTls.from_settings(self._settings):

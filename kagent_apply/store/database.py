@@ -28,7 +28,7 @@ _DISK_PROBLEMS: Final = {
         ("SQLITE_IOERR_WRITE", "SQLITE_IOERR_SHMSIZE"), f"{_DISK_FULL} or failing, or a quota is exceeded"
     ),
 }
-"""The message for each of SQLite's error names and PostgreSQL's SQLSTATE codes that is about the disk."""
+"""The messages for disk errors, by SQLite error name or PostgreSQL SQLSTATE code."""
 
 _READ_ONLY: Final = "25006"
 """The SQLSTATE code with which a standby server refuses writes during a failover."""

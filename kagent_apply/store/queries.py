@@ -1,4 +1,4 @@
-"""The statements that write instances and their revisions, and those of the listing index.
+"""SQL statements that write instances and their revisions, and that maintain and query `listing`.
 
 The `listing` table contains one sorted list of instance IDs for each combination of namespace, creator and
 label. A page of results is a range scan over one list.

@@ -89,7 +89,7 @@ def open_store(url: str) -> SqlStore:
 
 
 def check_store(url: str, scratch: Path) -> None:
-    """Raise what `open_store` would, but change nothing. A SQLite file is copied into `scratch`."""
+    """Check that `open_store` would succeed, without changing anything. Copy a SQLite file to `scratch`."""
     if url.startswith(_POSTGRESQL):
         from kagent_apply.store.postgresql import parse_url, run_migrations
 

@@ -27,7 +27,7 @@ class OwnRepository:
         return isinstance(origin, GitSource) and (self.has_remote(origin) or self._has_commit(origin.commit))
 
     def has_remote(self, origin: Origin) -> bool:
-        """Return whether a source's URL is that of a remote, over either HTTPS or SSH."""
+        """Return whether a source's URL matches one of the repository's remotes, over HTTPS or SSH."""
         return isinstance(origin, GitSource) and _normalize(origin.url) in self._remotes
 
     def read(self, source: ArtifactSource) -> Package | None:

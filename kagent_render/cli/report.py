@@ -57,10 +57,10 @@ def print_reports(
     """Print the reports in the selected output format.
 
     Args:
-        reports: One report per root.
+        reports: One report per project.
         options: The command line options.
-        format_summary: Returns the summary text for a root.
-        fails: Returns True to mark a root as failed even if it has no errors.
+        format_summary: Returns the summary text for a project.
+        fails: Returns True to mark a project as failed even if it has no errors.
         show: Prints extra details before the summary. Called only for text output.
     """
     if options.format == "json":
@@ -124,7 +124,7 @@ def _repository_path(path: str, report: RootReport) -> str:
 
 
 def print_json(reports: Sequence[RootReport]) -> None:
-    """Print the reports of all roots as one JSON object."""
+    """Print the reports of all projects as one JSON object."""
     print_document(subjects_to_json(reports), reports)
 
 

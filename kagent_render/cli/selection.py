@@ -37,7 +37,7 @@ class Selection:
 
     @property
     def title(self) -> str:
-        """The name that tells the project apart from the others."""
+        """The name that distinguishes the project from the others."""
         return self.root.assumed or os.path.relpath(self.root.directory)
 
     @property

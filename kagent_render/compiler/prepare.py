@@ -106,7 +106,7 @@ class PairOutcome:
 
 @value_class
 class Preparation:
-    """The compiled pairs and PlatformAgents of a root.
+    """The compiled pairs and PlatformAgents of a project.
 
     `diagnostics` covers documents and pairs. Diagnostics about PlatformAgents and plugins are in `agents`.
     """
@@ -134,7 +134,7 @@ class Preparation:
 
     @property
     def failed(self) -> bool:
-        """True if an error prevents writing the root without `--keep-going`."""
+        """True if an error prevents writing the project without `--keep-going`."""
         return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.agents.errors))
 
     @property
@@ -161,12 +161,12 @@ def prepare(
     """Compile every pair and PlatformAgent that the documents define.
 
     Args:
-        documents: The parsed manifests of one root.
-        config: The configuration of the root.
+        documents: The parsed manifests of one project.
+        config: The configuration of the project.
         records: The capability records to check the pairs against.
         fetch: Returns the content of artifacts.
         resolve: Resolves the image references of plugins.
-        pins: The tool pins of the root.
+        pins: The tool pins of the project.
         find_service: Looks up a Service that a kagent 0.x agent uses.
         adapt: For a preview, changes the validated objects before they are compiled.
         strict: Treat warnings as errors.
@@ -352,7 +352,7 @@ def _dependencies(
 
 @value_class
 class CompileContext:
-    """The inputs that all pairs of a root share."""
+    """The inputs that all pairs of a project share."""
 
     digested: DigestedInventory
     policy: Policy

@@ -29,7 +29,7 @@ from kagent_render.manifests.hub import Harness
 
 @value_class
 class RecordSet:
-    """The capability records that apply to a root.
+    """The capability records that apply to a project.
 
     Attributes:
         known: All valid records, built-in and custom.
@@ -158,7 +158,7 @@ def _list_candidates(reader: Reader, pattern: str) -> Listing:
 
 
 def _is_root_input(reader: Reader, path: str, config: RenderConfig) -> bool:
-    """Return True unless the file is in the output directory or in a nested root."""
+    """Return True unless the file is in the output directory or in a nested project."""
     return not path.startswith(f"{config.output}/") and not is_in_nested_root(reader, path)
 
 

@@ -51,7 +51,7 @@ def build_policy(config: RenderConfig) -> Policy:
 
 
 def qualify_service_names(inventory: Inventory, policy: Policy) -> Inventory:
-    """Complete the host names of MCPServers, whose URLs are derived from their names and namespaces."""
+    """Expand the short Service names in the generated URLs of MCPServers to full DNS names."""
     servers = {
         key: dataclasses.replace(server, url=append_to_host(server.url, policy.service_suffix))
         for key, server in inventory.mcp_servers.items()

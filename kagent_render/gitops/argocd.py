@@ -45,14 +45,14 @@ class PluginParameters:
 
 
 def discover_roots(path: Path) -> list[str]:
-    """Return the roots that the plugin would deploy for an application at `path`, relative to `path`.
+    """Return the projects that the plugin would deploy for an application at `path`, relative to `path`.
 
     An empty list tells Argo CD not to use this plugin. Using it for an unrelated application would prune that
-    application's objects, so the list is empty if `path` is not itself a project root and:
+    application's objects, so the list is empty if `path` is not itself a project and:
 
     - has a kustomization or a Helm chart,
-    - is inside a root but has no agent manifests, or
-    - is above a root and directly contains only unrelated manifests.
+    - is inside a project but has no agent manifests, or
+    - is above a project and directly contains only unrelated manifests.
     """
     roots = list_root_paths(path)
     if not roots or "." in roots:

@@ -115,7 +115,7 @@ def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:
-    """Report objects that more than one root produces."""
+    """Report objects that more than one project produces."""
     seen: dict[tuple[str, str, str], CommittedObject] = {}
     for item in objects:
         first = seen.setdefault(item.identity, item)

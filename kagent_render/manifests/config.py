@@ -1,6 +1,6 @@
-"""Project settings, source glob patterns, and the search for project roots.
+"""Project settings, source glob patterns, and the search for projects.
 
-A root is a directory that contains `kagent-render.yaml`. `api.renderconfig` validates that file. In its
+A project is a directory that contains `kagent-render.yaml`. `renderconfig.py` validates that file. In its
 patterns, `*` and `?` match within a name and `**` matches across directories.
 """
 
@@ -97,7 +97,7 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
 
 
 def compile_glob(pattern: str) -> Glob:
-    """Compile a pattern relative to the root, ignoring empty and `.` segments."""
+    """Compile a pattern relative to the project, ignoring empty and `.` segments."""
     steps = _split_pattern(pattern)
     # Collapse `**/**` to `**`.
     steps = [
@@ -255,12 +255,12 @@ def is_in_nested_root(reader: Reader, path: str) -> bool:
 
 
 def config_path(root: str) -> str:
-    """Return the path of a root's `kagent-render.yaml`."""
+    """Return the path of a project's `kagent-render.yaml`."""
     return f"{root}/{CONFIG_FILE}" if root else CONFIG_FILE
 
 
 def output_path(root: str, output: str) -> str:
-    """Return the path of a root's output directory."""
+    """Return the path of a project's output directory."""
     return f"{root}/{output}" if root else output
 
 

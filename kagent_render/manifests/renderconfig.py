@@ -48,7 +48,7 @@ _MEMORY_UNITS: Final = {"M": 10**6, "G": 10**9, "T": 10**12, "Mi": 1 << 20, "Gi"
 
 
 def is_valid_output(path: str) -> bool:
-    """Return whether `spec.output` is a subdirectory of the root, outside `.git` and `.kagent`."""
+    """Return whether `spec.output` is a subdirectory of the project, outside `.git` and `.kagent`."""
     parts = path.removeprefix("./").rstrip("/").split("/")
     return (
         path.isprintable()

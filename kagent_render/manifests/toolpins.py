@@ -232,7 +232,8 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
             message = f"the tool `{tool.name}` is pinned twice"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "name"), message, hint=_REPAIR)
         if tool.marked_read_only and tool.is_annotated:
-            message, hint = f"the server has annotated `{tool.name}` itself", "remove `readOnly`"
+            message = f"the server's own annotations already say whether `{tool.name}` is read-only"
+            hint = "remove `readOnly`"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "readOnly"), message, hint=hint)
     return pin
 

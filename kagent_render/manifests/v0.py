@@ -201,7 +201,7 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
 
 
 def merge_headers(server_spec: Any, tool: Any) -> list[Any]:
-    """Return a server's `headersFrom`, with those of an entry of `tools` added or replacing by name."""
+    """Merge a server's `headersFrom` with a `tools` entry's. If both set a header, the entry wins."""
     headers = (*get_list(server_spec, "headersFrom"), *get_list(tool, "headersFrom"))
     return list({str(get_field(it, "name")): it for it in headers}.values())
 

@@ -230,7 +230,7 @@ class Conversion:
         return result
 
     def _read_tools(self, build: Build, converter: AgentConverter) -> None:
-        """Tell `converter` about the other agents that an Agent calls."""
+        """Register an Agent's sub-agents with `converter`."""
         for tool in get_list(build.document.value, *DECLARATIVE, "tools"):
             name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
             if namespace and namespace != build.document.ref.namespace:

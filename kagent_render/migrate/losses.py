@@ -1,4 +1,4 @@
-"""Check kagent 0.x objects for errors and for losses before they are converted.
+"""Check kagent 0.x objects for errors, and for settings that converting them would lose.
 
 A *loss* is a setting that the conversion drops or a change that widens access. It is reported as a
 `MigrationLossy` warning, which the user accepts with `--allow-lossy`.
@@ -55,7 +55,7 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
 
 
 def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
-    """Return an Agent's errors and losses. If there is no error, all converted fields have the right type."""
+    """Report what blocks an Agent's migration or would be lost. Without errors, its fields are well typed."""
     found = list(_check_fields(agent))
     if any(it.is_error for it in found):
         return found

@@ -36,7 +36,7 @@ class Unit:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
     `key` matches a unit with its counterpart after the files are edited. It consists of the project's
-    directory, the entry point's label or the files' directory, and a number that tells equal labels apart.
+    directory, the entry point's label or the files' directory, and a number if labels are equal.
     """
 
     key: tuple[Path, str, int]

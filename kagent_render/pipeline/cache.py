@@ -1,8 +1,8 @@
 """Cache parsed manifests and rendered files between runs.
 
-The render cache is one SQLite file in the user's cache directory, shared by all roots and processes. Each key
-covers every input of its entry, including the program itself, so entries never need to be invalidated. See
-`docs/design/decisions.md`.
+The render cache is one SQLite file in the user's cache directory, shared by all projects and processes.
+Each key covers every input of its entry, including the program itself, so entries never need to be
+invalidated. See `docs/design/decisions.md`.
 """
 
 from __future__ import annotations
@@ -241,7 +241,7 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
 class CompileCache:
     """Skips compiling the pairs that had no diagnostics when they were last compiled from the same inputs.
 
-    Use one instance for one run over one root.
+    Use one instance for one run over one project.
     """
 
     def __init__(self, cache: RenderCache, root_key: str) -> None:

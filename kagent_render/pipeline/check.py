@@ -117,7 +117,7 @@ def compile_root(
 
 
 def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> Preparation:
-    """Read the manifests of a root, fetch their artifacts and compile them."""
+    """Read the manifests of a project, fetch their artifacts and compile them."""
     progress("Reading manifests")
     local = None
     if options.local_skills is not None:

@@ -1,4 +1,4 @@
-"""Fetch the artifacts of a root and verify them against its locks."""
+"""Fetch the artifacts of a project and verify them against its locks."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ class RunOptions(Options):
     """`Options` plus the location of the input.
 
     Attributes:
-        path: The directory where the search for roots starts.
+        path: The directory where the search for projects starts.
         staged: Read the Git index instead of the working tree.
         revision: Read this Git revision instead of the working tree.
         stdin: Read the manifests from this YAML stream instead of from files.

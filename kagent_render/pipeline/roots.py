@@ -1,8 +1,8 @@
-"""Find and open roots in the working tree, the Git index or a commit.
+"""Find and open projects in the working tree, the Git index or a commit.
 
-A root is a directory with a `kagent-render.yaml`. A path selects the root that contains it or, if there is
-none, the roots below it. Commands that check or write output always include the roots below the path, so that
-nested projects are not skipped.
+A project is a directory with a `kagent-render.yaml`. A path selects the project that contains it or, if
+there is none, the projects below it. Commands that check or write output always include the projects below
+the path, so that nested projects are not skipped.
 """
 
 from __future__ import annotations
@@ -57,22 +57,22 @@ _MERGE_HEADS: Final = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_
 
 @value_class
 class Root:
-    """An opened root.
+    """An opened project.
 
     Attributes:
-        directory: The absolute path of the root.
-        prefix: The path of the root relative to the PATH argument, for messages.
+        directory: The absolute path of the project.
+        prefix: The path of the project relative to the PATH argument, for messages.
         reader: The source of manifests. It is `files`, unless manifests come from stdin.
-        files: The files of the root in the working tree, the index or a commit.
+        files: The files of the project in the working tree, the index or a commit.
         output_files: The source of existing output. It is `files`, unless the output is on another branch.
         repository_files: The files of the whole repository, at the same version as `files`.
         repository: The top directory of the Git repository, or None outside Git.
-        repo_path: The path of the root inside the repository.
+        repo_path: The path of the project inside the repository.
         config: The RenderConfig, or None if it is missing or invalid.
         diagnostics: The problems found in the RenderConfig.
-        merge_sides: The files of the root on each side of an unfinished merge, rebase or cherry-pick.
+        merge_sides: The files of the project on each side of an unfinished merge, rebase or cherry-pick.
         top: Outside Git, the directory of `repository_files` that entry points must not leave.
-        assumed: None unless the root has no `kagent-render.yaml`, and `config` is what `init` would write.
+        assumed: None unless the project has no `kagent-render.yaml`, and `config` is what `init` would write.
             It is then the name of the environment, or "" if there is only one.
     """
 
@@ -92,13 +92,13 @@ class Root:
 
     @property
     def checkout(self) -> Checkout:
-        """The files that the entry points of this root may use."""
+        """The files that the entry points of this project may use."""
         repository = Subdirectory(self.repository_files, self.top) if self.top else self.repository_files
         return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
 
 
 def open_directory(options: RunOptions) -> Root:
-    """Open the directory `options.path` as a root, with default settings if it has no configuration."""
+    """Open the directory `options.path` as a project, with default settings if it has no configuration."""
     repository, base = _find_repository(options)
     root = _open_root(
         options,
@@ -167,7 +167,7 @@ def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Ro
 
 
 def list_nested_roots(options: RunOptions) -> list[str]:
-    """List the repository paths of all roots below `options.path`, including roots inside other roots."""
+    """List the repository paths of all projects below `options.path`, including nested ones."""
     path = options.path.resolve()
     _, base = _find_repository(options)
     relative = path.relative_to(base).as_posix()
@@ -175,7 +175,7 @@ def list_nested_roots(options: RunOptions) -> list[str]:
 
 
 def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None) -> list[Root]:
-    """Open the roots at the given repository paths, skipping paths that are not roots.
+    """Open the projects at the given repository paths, skipping paths that are not projects.
 
     Pass the result of `open_repository_files` as `reader` to reuse the Git trees that it has read.
     """
@@ -201,7 +201,7 @@ def list_root_paths(path: Path) -> list[str]:
 
 
 def require_work_tree(root: Root) -> None:
-    """Raise `RenderError` if the root is in a bare repository."""
+    """Raise `RenderError` if the project is in a bare repository."""
     if root.repository is not None and not (root.repository / ".git").exists():
         raise RenderError(
             "cannot write files in a bare Git repository",
@@ -314,7 +314,7 @@ class GitOutputReader:
 
 @contextmanager
 def open_output(root: Root, output: str) -> Iterator[OutputReader]:
-    """Open the existing output directory of a root for reading."""
+    """Open the existing output directory of a project for reading."""
     if not isinstance(root.output_files, WorkTree):
         yield GitOutputReader(root.output_files, output)
         return

@@ -168,7 +168,7 @@ class Dependencies:
     def _find_disguised(self, base: Builder, head: Builder) -> Iterator[Change]:
         """Report builds that have no manifest of an agent, but may turn another object into one."""
         known = [it.value for entry in base.entrypoints for it in entry.documents if is_primary(it)]
-        note = "this build may produce a kagent object that has no manifest; write it as a manifest"
+        note = "this build may turn another object into a kagent object; give that its own manifest"
         resources = {path for it in self._head.all_candidates for path in it.plan.resources}
         for entry in head.entrypoints:
             written = {

@@ -102,8 +102,8 @@ def find_unexplained_output(
     Args:
         base: The files of the whole repository in the base.
         head: The same for the head.
-        before: The compiled root in the base, or None if it was added.
-        after: The compiled root in the head, or None if it was removed.
+        before: The compiled project in the base, or None if it was added.
+        after: The compiled project in the head, or None if it was removed.
     """
     changes: defaultdict[Owner | None, list[Change]] = defaultdict(list)
     old, new = (

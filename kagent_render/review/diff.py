@@ -72,7 +72,7 @@ def diff_revisions(
     Args:
         base: A revision, or a range such as `a..b` or `a...b`, as in `git diff`. Defaults to HEAD.
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
-        options: Where to look for roots and how to compile them.
+        options: Where to look for projects and how to compile them.
         progress: Called with a description of each step.
         output_branch: Where to read pinned artifact and image digests for projects whose output is not
             committed beside their manifests.
@@ -265,7 +265,7 @@ class _ReviewBuilder:
             if sources_only:
                 changes += find_unread_submodules(self.base.files, self.head.files, new_run)
         old_config, new_config = (side.root_subject if side else None for side in (before, after))
-        if not is_configured:  # Nobody wrote these settings, and they follow from the manifests.
+        if not is_configured:  # These settings were inferred from the manifests.
             old_config, new_config = (
                 dataclasses.replace(it or SubjectSnapshot(LockState.CURRENT), files={}, prepared=tuple)
                 for it in (old_config, new_config)

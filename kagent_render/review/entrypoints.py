@@ -67,7 +67,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
-    """Return the files with a warning that a kustomization, option or variable source was not followed."""
+    """Return the files with a warning that the build ignored a kustomization, option or variable source."""
     warnings = (
         (it.reason, it.source.path) for it in diagnostics if it.source and it.severity is Severity.WARNING
     )

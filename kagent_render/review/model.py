@@ -1,6 +1,6 @@
 """The result of a review, its one-line verdict and its JSON form.
 
-A subject is the unit of comparison: a pair, a PlatformAgent, or a project root's own configuration.
+A subject is the unit of comparison: a pair, a PlatformAgent, or a project's own configuration.
 """
 
 from __future__ import annotations
@@ -217,7 +217,7 @@ class Subject:
     """A pair, PlatformAgent or project that changed or has a caveat, such as a stale lock.
 
     Attributes:
-        root: The project root's path in the repository. Empty for the top level.
+        root: The project's path in the repository. Empty for the top level.
         kind: How the subject changed, or None if it has only caveats.
         revisions: The lock revision in the base and in the head.
         display_name: For a pair, a shorter `name`.
@@ -408,8 +408,8 @@ class Review:
     Attributes:
         base: The current version.
         head: The proposed version.
-        subjects: The pairs, PlatformAgents and roots that changed or have a problem such as a stale lock.
-        unchanged: How many pairs, PlatformAgents and projects have nothing to report.
+        subjects: The agents, PlatformAgents and projects that changed or have a problem, like a stale lock.
+        unchanged: How many agents, PlatformAgents and projects have nothing to report.
         errors: Compilation errors, grouped by version and project.
         tests: The test cases that changed, with those that pass last. They never affect `widens`.
     """

@@ -118,7 +118,7 @@ class RootSnapshot:
     """A compiled project in either the base or the head.
 
     Attributes:
-        root_subject: The root's own configuration and errors.
+        root_subject: The project's own configuration and errors.
         subjects: Its pairs and PlatformAgents.
         run: The compiler's result, or None if the configuration is invalid.
         tolerated: The errors that do not affect the review, as warnings.

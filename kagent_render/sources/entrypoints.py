@@ -275,7 +275,7 @@ class Finder:
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
-                    "this ApplicationSet may deploy agents, but its namespace and patches are not followed",
+                    "this ApplicationSet may deploy agents, but its namespace and patches are not evaluated",
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )

@@ -181,7 +181,7 @@ def mark_emptied(before: Any, after: Any) -> Any:
 
 
 def _mark(problem: str) -> str:
-    """Encode a message as a word that is valid anywhere in a YAML scalar."""
+    """Return a placeholder for an unresolved variable. It holds the error in hex, so it is safe in YAML."""
     return f"{MARKER_PREFIX}{problem.encode().hex()}x"
 
 

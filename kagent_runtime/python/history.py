@@ -41,7 +41,7 @@ class History(BaseModel):
     """The messages that one agent has exchanged with its model. They are replaced, never modified.
 
     Attributes:
-        summary: What the model is told in place of the messages that no longer fit its context window.
+        summary: The text that replaces the messages that no longer fit the model's context window.
         paused: The IDs of the tool calls that wait for an approval and have not started.
         rejected: Whether the provider rejected the latest request.
     """

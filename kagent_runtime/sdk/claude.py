@@ -192,7 +192,7 @@ class _TranscriptStore:
     async def append(self, _key: object, entries: list[Any]) -> None:
         for entry in entries:
             if entry.get("attachment", {}).get("type") == "hook_stopped_continuation":
-                entry["attachment"]["type"] = "hook_cancelled"  # a type that the model is not told about
+                entry["attachment"]["type"] = "hook_cancelled"  # a type that is not sent to the model
                 entry.pop("rendered", None)
             if entry.get("isApiErrorMessage") or "error" in entry:  # a provider's error can quote the API key
                 entry.update(json.loads(redact(json.dumps(entry))))

@@ -123,7 +123,7 @@ def walk_agents(agent: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _add_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) -> None:
-    """Give the first agent those of a member's skills that its configuration lacks, as `--skill` asks."""
+    """Add the skills from `--skill` to the first agent's configuration, unless an agent already has them."""
     known = {
         f"sha256:{it['sha256']}"
         for agent in agents

@@ -281,7 +281,7 @@ class ProcessRunner:
 
 
 def _probe(port: int, path: str) -> int | None:
-    """Return the status of `GET path` on a loopback port, or None. An empty path always has status 200."""
+    """Return the status of `GET path` on a loopback port, or None. Return 200 if no path is configured."""
     if not path:
         return HTTPStatus.OK
     connection = HTTPConnection("127.0.0.1", port, timeout=_PROBE_TIMEOUT_SECONDS)

@@ -146,7 +146,7 @@ class ChildProcess:
 
 
 def spawn(request: Mapping[str, Any], launch: int) -> ChildProcess:
-    """Start the process that the socket `launch` describes, and close it. Raise OSError on failure."""
+    """Start a process that reads its command from the socket `launch`. Close the socket, even on OSError."""
     with contextlib.ExitStack() as cleanup:
         with contextlib.ExitStack() as child_ends:
             child_ends.callback(os.close, launch)

@@ -275,7 +275,7 @@ def _env_values(template: ateapi_v1_pb2.ActorTemplate) -> list[str]:
 
 @lru_cache(_CACHED_TEMPLATES)
 def _compare(committed: bytes, live: bytes) -> str | None:
-    """Cache `first_difference` for serialized templates, which every new instance compares again."""
+    """Compare two serialized templates. The result is cached, because each new instance needs it."""
     return first_difference(*map(ateapi_v1_pb2.ActorTemplate.FromString, (committed, live)))
 
 

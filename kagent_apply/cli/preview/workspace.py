@@ -49,7 +49,7 @@ class Workspace:
         self.compile()
 
     def compile(self) -> None:
-        """Compile the project again. Raise RenderError if it or one of `skills` cannot be read."""
+        """Compile the project again. Raise RenderError if the project or a skill cannot be read."""
         self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills, pinned=self.pinned)
         self._stamps = self._read_stamps()
 

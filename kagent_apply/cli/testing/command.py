@@ -93,7 +93,8 @@ def command(
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(it.replaces_model for it in runners.values()):
         click.echo(
-            "note: transcripts that `--model` makes with another model do not count as current", err=True
+            "note: these transcripts will count as out of date, because `--model` replaces the model",
+            err=True,
         )
     for file in () if agents else tests.orphans:
         tests.write(file, None)

@@ -106,7 +106,7 @@ def is_previewed_as(pair: str, previewed: str) -> bool:
 
 
 def _build_mocks(calls: Sequence[Json]) -> Json:
-    """Make a mock of each result. Only a tool that was called with different arguments gets conditions."""
+    """Make a mock of each result. If a tool's calls differ in their arguments, its mocks match on them."""
     by_tool = defaultdict[str, list[Json]](list)
     for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
         is_shared = any(it["name"] == call["name"] and it["server"] != call["server"] for it in calls)

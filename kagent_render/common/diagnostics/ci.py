@@ -84,7 +84,7 @@ def compute_fingerprints(findings: Sequence[Finding]) -> list[str]:
     """Return a unique ID for each diagnostic, by which CI systems recognize it in later reports.
 
     The ID does not depend on the line number or message, because unrelated edits can change those.
-    Diagnostics that would get the same ID are told apart by their order.
+    Diagnostics that would get the same ID are distinguished by their order.
     """
     seen: Counter[str] = Counter()
     fingerprints = []

@@ -17,9 +17,6 @@ MAX_COMMENT_BYTES: Final = 65_536
 """GitHub's comment size limit. GitHub counts characters, so counting bytes is conservative."""
 
 
-MIN_REPORT_BYTES: Final = 2_048
-"""The smallest size limit that leaves space for a useful report."""
-
 _TITLE: Final = "### kagent-render"
 _TABLE_HEADER: Final = ("", "| file | reason | finding |", "|---|---|---|")
 _FOOTER_BYTES: Final = 200

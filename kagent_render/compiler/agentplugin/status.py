@@ -140,8 +140,8 @@ def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tupl
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
     """Return the plugins that the operator renders: those with a valid, unique name.
 
-    Names are compared ignoring case, `-` and `_`. Of several valid names that are equal, the first is kept. A
-    name that equals that of a built-in plugin is rejected.
+    Names are compared ignoring case, `-` and `_`. Of several valid names that are equal, the first is kept.
+    A plugin cannot have the name of a built-in one.
     """
     seen: set[str] = set()
     admitted = []

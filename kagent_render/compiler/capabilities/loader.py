@@ -114,7 +114,7 @@ class _DerivedSpec(_CommonSpec):
 
 @cache
 def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
-    """Load the built-in records, sorted by name. `stock` selects those of kagent's own runtimes."""
+    """Load the built-in records, sorted by name. `stock` selects kagent's own runtimes."""
     directory = files(__package__) / ("catalog/stock" if stock else "catalog")
     entries = sorted(directory.iterdir(), key=lambda entry: entry.name)
     documents = (read_yaml(entry.read_bytes())[0].value for entry in entries if entry.name.endswith(".yaml"))

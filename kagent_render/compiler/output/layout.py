@@ -121,7 +121,7 @@ def temporary_target(path: str) -> str | None:
 
 
 def classify_path(path: str) -> PathInfo | None:
-    """Work out from an output path what kind of file it is and which pair or PlatformAgent it belongs to.
+    """Return the kind of an output file, and the agent or PlatformAgent that it belongs to.
 
     Return None if kagent-render never writes such a path.
     """

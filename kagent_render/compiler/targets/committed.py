@@ -64,7 +64,7 @@ class _Container(_Model):
 
 
 class _Spec(_Model):
-    """The spec of an `ate.dev/v1alpha1` ActorTemplate. The API server checks what the service never reads."""
+    """The spec of an `ate.dev/v1alpha1` ActorTemplate. Kubernetes validates the fields that we ignore."""
 
     pause_image: _Image
     sandbox_class: str

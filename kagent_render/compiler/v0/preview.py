@@ -98,7 +98,7 @@ class _Builder:
         )
 
     def bind_server(self, use: Use) -> Iterator[McpBinding]:
-        """Add the server of one entry of `tools`, and yield its bindings with and without approval."""
+        """Add a `tools` entry's MCP server. Yield a separate binding for the tools that need approval."""
         spec = None
         for found in use.definitions[:1]:
             host = f"{found.ref.name}.{found.ref.namespace}{SERVICE_SUFFIX}"
