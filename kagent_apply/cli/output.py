@@ -69,7 +69,7 @@ def _instance_row(instance: api.AgentInstance, now: datetime, *, creators: bool)
         Cell(instance.id),
         Cell(instance.harness.name),
         Cell(instance.agent_template.name),
-        Cell(_shorten_revision(instance.prepared_revision), "dim"),
+        Cell(shorten_revision(instance.prepared_revision), "dim"),
         _state_cell(instance),
         *([Cell(instance.creator)] if creators else []),
         Cell(format_age(instance.created_at, now)),
@@ -228,16 +228,16 @@ def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:
         Cell(pair.harness),
         Cell(pair.agent_template),
         Cell(
-            _shorten_revision(pair.serving) or "none",
+            shorten_revision(pair.serving) or "none",
             "green" if current else "yellow" if pair.serving else "red",
         ),
-        Cell(_shorten_revision(pair.committed) or "none"),
+        Cell(shorten_revision(pair.committed) or "none"),
         Cell(pair.commit[:12], "dim"),
         Cell(pair.problem, "red"),
     ]
 
 
-def _shorten_revision(revision: str) -> str:
+def shorten_revision(revision: str) -> str:
     """Shorten a revision digest to its first 12 hexadecimal digits, as in ActorTemplate names."""
     return revision.removeprefix("sha256:")[:12]
 

@@ -15,7 +15,7 @@ import click
 
 from kagent_apply.cli.names import matches_agent, matches_id
 from kagent_apply.cli.options import ClientContext, client_command, instance_argument
-from kagent_apply.cli.output import describe_kind, format_tokens, serialize_values
+from kagent_apply.cli.output import describe_kind, format_tokens, serialize_values, shorten_revision
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_render.common.diagnostics.text import printable
 
@@ -125,7 +125,7 @@ def _format_history(turns: list[dict[str, Any]], current: str) -> Iterator[str]:
     for turn, following in zip(turns, [*(it["revision"] for it in turns[1:]), current], strict=True):
         yield "\n".join(map(printable, _format_turn(turn)))
         if following not in ("", turn["revision"]):
-            before, after = (it.removeprefix("sha256:")[:12] for it in (turn["revision"], following))
+            before, after = map(shorten_revision, (turn["revision"], following))
             yield printable(f"* updated from revision {before} to {after}")
 
 

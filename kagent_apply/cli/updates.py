@@ -10,6 +10,7 @@ import click
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.cli.names import resolve_agent
 from kagent_apply.cli.options import ClientContext, client_command
+from kagent_apply.cli.output import serialize_values, shorten_revision
 from kagent_apply.errors import RequestError
 from kagent_render.common.console import ExitCode, print_error
 
@@ -56,7 +57,6 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     """
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
-    refused = False
     if agent:
         wanted = tuple(resolve_agent(context.client, context.namespace, agent))
         listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
@@ -64,20 +64,22 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
         names = [(wanted[0], it) for it in outdated]
     else:
         names = [context.find(instance_id)]
+    done = []
     for name in names:
         try:
             result = context.client.update(*name, dry_run=dry_run)
         except RequestError as error:
             print_error(f"{name[1]}: {error.message}", error.hint)
-            refused = True
             continue
-        before, after = (
-            it.removeprefix("sha256:")[:12] for it in (result.previous_revision, result.revision)
-        )
-        change = f"{'would move' if dry_run else 'moved'} from {before} to {after}"
-        text = f"{name[1]} {'is up to date' if before == after else change}"
-        context.print_response(result, lambda _screen, text=text: text)  # type: ignore[misc]
-    if not names:
+        before, after = result.previous_revision, result.revision
+        done.append({"id": name[1], "previousRevision": before, "revision": after})
+        if context.output == "text":
+            verb = "would move" if dry_run else "moved"
+            change = f"{verb} from {shorten_revision(before)} to {shorten_revision(after)}"
+            click.echo(f"{name[1]} {'is up to date' if before == after else change}")
+    if context.output != "text":
+        click.echo(serialize_values({"updates": done}, context.output))
+    elif not names:
         click.echo("no instance is outdated", err=True)
-    if refused:
+    if len(done) < len(names):
         raise click.exceptions.Exit(ExitCode(1))

@@ -6,7 +6,7 @@ The objects are turned back into the files that kagent-render wrote, and pass th
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, field, replace
 from typing import Any, Final
 
@@ -26,7 +26,6 @@ from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
-from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -34,7 +33,6 @@ from kagent_render.compiler.lock.io import LockSchemaError, document_revision, d
 from kagent_render.compiler.lock.model import Lock, LockedBoundary
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.registry import get_substrate_target
-from kagent_render.manifests.paths import object_name
 from kagent_render.sources.git.errors import RefError
 
 _TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1.TARGET: ACTOR_TEMPLATES}
@@ -66,8 +64,12 @@ class AppliedRevision:
 
     @property
     def agent(self) -> AgentName | None:
-        """The agent, or None if the lock is invalid."""
-        return AgentName(*astuple(self.lock.pair)) if self.lock else None
+        """The agent that the object names, even if its lock is invalid, or None if it names none."""
+        namespace, name = object_key(self.value)
+        match self.value["spec"]:
+            case {"harness": {"name": str(harness)}} if name.endswith(f"-{harness}"):
+                return AgentName(namespace, harness, name.removesuffix(f"-{harness}"))
+        return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +110,8 @@ class ClusterSource:
         self.state = AppliedState(version, revisions, templates)
         if version == before.commit:
             return before
-        return CommitSnapshot(version, {it.agent: it for it in _list_pairs(revisions, before.pairs)})
+        pairs = {it.agent: _pair_entry(it.agent, it.result) for it in revisions if it.agent}
+        return CommitSnapshot(version, pairs)
 
     def can_serve(self, revision: PreparedRevision) -> bool:
         """Return whether the ActorTemplates that Substrate reads from the cluster are those of the lock."""
@@ -196,15 +199,10 @@ def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> by
     return dump_yaml({**built, "spec": value.get("spec")}).encode()
 
 
-def _list_pairs(revisions: Iterable[AppliedRevision], known: Iterable[AgentName]) -> Iterable[PairEntry]:
-    """Yield an entry for each object. One with an invalid lock still stands for the agent that it was."""
-    by_name = {(it.namespace, object_name(PairRef(*astuple(it)))): it for it in known}
-    for applied in revisions:
-        agent, result = applied.agent or by_name.get(object_key(applied.value)), applied.result
-        if isinstance(result, VerifiedRevision):
-            yield PairEntry(result.revision.agent, "", result.revision.revision, result)
-        elif agent is not None:
-            yield PairEntry(agent, "", "", None, result.message)
+def _pair_entry(agent: AgentName, result: VerifiedRevision | Failure) -> PairEntry:
+    if isinstance(result, Failure):
+        return PairEntry(agent, "", "", None, result.message)
+    return PairEntry(agent, "", result.revision.revision, result)
 
 
 def _version(value: Object) -> Any:

@@ -85,12 +85,13 @@ class Operations:
         limits: OperationLimits | None = None,
         on_event: OnEvent = ignore_event,
         drain_tasks: DrainTasks = lambda _instance: True,
+        catch_up: Callable[[datetime], None] | None = None,
         clock: Clock | None = None,
         submit: Submit | None = None,
     ) -> None:
         limits = limits or OperationLimits()
         clock = clock or system_clock()
-        self._revisions = revisions
+        self._revisions, self._catch_up = revisions, catch_up
         self._pool = ThreadPoolExecutor(limits.workers, "operation")
         self.executor = OperationExecutor(
             store=store,
@@ -142,12 +143,25 @@ class Operations:
         """
         return self._change(Operation.UPDATE, creator, name, timeout)
 
-    def plan_update(self, instance: Instance) -> PreparedRevision:
-        """Return the revision that `update` would move an instance to, or raise the reason why it cannot."""
+    def plan_update(self, instance: Instance) -> PreparedRevision | None:
+        """Return the revision that `update` would move an instance to, or None if it is up to date.
+
+        Raises OperationError with the reason if the update would be refused.
+        """
+        serving = self._revisions.serving(instance.agent)
+        if isinstance(serving, PreparedRevision) and serving.revision == instance.revision:
+            return None
+        # Another replica may have polled later, or prepared a revision sooner. Never undo what it did.
+        if self._catch_up:
+            self._catch_up(instance.updated_at)
+        pairs = self._revisions.pairs(instance.agent.namespace)
+        if any(
+            it.agent == instance.agent and instance.revision in (it.serving, it.committed) for it in pairs
+        ):
+            return None
         with convert_errors():
             revision = self._check_revision(self._revisions.serving(instance.agent))
-            if revision.revision != instance.revision:
-                check_update(self.executor, instance, revision)
+            check_update(self.executor, instance, revision)
             return revision
 
     def start(self) -> None:
@@ -224,7 +238,7 @@ class Operations:
 
     def _claim_update(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
         revision, name = self.plan_update(instance), instance_name(instance)
-        if revision.revision == instance.revision:
+        if revision is None:
             return instance
         run = self.executor.claim(name, begin_update(self.executor, instance, status, revision), revision)
         return await_claim(self.executor, name, run, waiter)

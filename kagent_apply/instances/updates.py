@@ -18,7 +18,7 @@ from kagent_apply.model.instance import Instance, LifecycleStatus, PreparedRevis
 
 
 def check_update(executor: OperationExecutor, instance: Instance, new: PreparedRevision) -> None:
-    """Raise OperationError, with the reason, if the instance's saved state cannot continue on `new`."""
+    """Raise OperationError, with the reason, if the instance cannot continue on `new` now."""
     old = executor.store.revision(instance.agent, instance.revision) or new
     before, after = ({member.path: member.adapter for member in it.members} for it in (old, new))
     if not isinstance(driver := executor.drivers(new.target), ActorUpdater):
@@ -30,6 +30,7 @@ def check_update(executor: OperationExecutor, instance: Instance, new: PreparedR
     elif not all(map(driver.can_update, old.members, new.members)):
         problem = "the snapshot location or the volumes changed"
     else:
+        executor.store.check_between_turns(instance)
         return
     message, hint = f"cannot update the instance, because {problem}", "start a new conversation"
     raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.UPDATE_REFUSED, message, hint)

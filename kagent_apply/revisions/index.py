@@ -13,7 +13,9 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import astuple, dataclass, field
+from datetime import UTC, datetime
 from functools import partial
+from operator import attrgetter
 from pathlib import Path
 from typing import Final, Protocol
 from urllib.parse import unquote
@@ -28,15 +30,18 @@ from kagent_apply.model.errors import (
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
 from kagent_apply.revisions.status import (
+    CacheWriteFailed,
+    CommitRead,
     EventReporter,
     IndexView,
     NotServed,
     PairStatus,
     PairView,
+    RefRead,
     RevisionEvent,
     unready_templates_hint,
 )
-from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
+from kagent_apply.revisions.verified import RevisionCache, ServedRevision
 from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.common.net import Backoff
@@ -50,8 +55,6 @@ _BUGS = FailureLog("unexpected error in loading revisions")
 
 PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""
-
-_WAIT_HINT: Final = "retry after the revision is ready"
 
 PREPARE_WORKERS: Final = 4
 """Number of revisions prepared concurrently."""
@@ -73,8 +76,7 @@ class RevisionIndex:
     That is the latest valid revision in the source whose ActorTemplates are ready in Substrate. Until the
     source has been read, revisions from the on-disk cache are used.
 
-    Queries are thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` runs on
-    that thread and must not raise.
+    It is thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` must not raise.
     """
 
     def __init__(
@@ -85,13 +87,12 @@ class RevisionIndex:
         on_event: Callable[[RevisionEvent], None] = lambda _: None,
         *,
         clock: Callable[[], float] = time.monotonic,
-        prepare_seconds: float = PREPARE_SECONDS,
     ) -> None:
         self._source = source
         self.unread = f"{source.name} has not been read yet"
-        self._readiness = ReadinessTracker(driver, clock, prepare_seconds)
+        self._readiness = ReadinessTracker(driver, clock)
         self._cache = cache
-        self._reporter = EventReporter(on_event)
+        self._on_event, self._reporter = on_event, EventReporter(on_event)
         self._clock = clock
         self._served = {agent: it for agent, it in cache.load().items() if source.root in (None, it.root)}
         self._snapshot = CommitSnapshot(
@@ -102,6 +103,7 @@ class RevisionIndex:
             },
         )
         self._view = IndexView({agent: self._pair_view(agent) for agent in self._snapshot.pairs})
+        self._polled_at = datetime.min.replace(tzinfo=UTC)
         self._loading = threading.Lock()
         self._wake = threading.Event()
         self._refresh_requested = False
@@ -118,7 +120,7 @@ class RevisionIndex:
         name = names.format(PairRef(*astuple(agent)))
         if pair is not None:
             problem = pair.status.problem
-            hint = _WAIT_HINT if pair.pending else "fix the problem and commit the change"
+            hint = "retry after the revision is ready" if pair.pending else "fix the problem and deploy"
             return NotServed(
                 f"no revision of `{name}` is available: {problem}", hint, unknown=pair.status.untried
             )
@@ -133,9 +135,8 @@ class RevisionIndex:
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
         """Return the status of each pair, sorted by name and optionally filtered by namespace."""
-        found = [pair.status for pair in self._view.pairs.values()]
-        chosen = [status for status in found if namespace in (None, status.agent.namespace)]
-        return sorted(chosen, key=lambda status: _sort_key(status.agent))
+        chosen = [it.status for agent, it in self._view.pairs.items() if namespace in (None, agent.namespace)]
+        return sorted(chosen, key=attrgetter("agent.namespace", "agent.harness", "agent.agent_template"))
 
     def is_rejected(self, agent: AgentName) -> bool:
         """Return whether only a change to the source can make an agent's latest revision usable."""
@@ -182,6 +183,14 @@ class RevisionIndex:
             until = next_poll if due is None else min(next_poll, due)
             self._wake.wait(max(0.0, until - self._clock()))
 
+    def catch_up(self, since: datetime) -> None:
+        """Poll the source on this thread, unless a poll that began after `since` has finished."""
+        if self._polled_at <= since:
+            with self._loading:
+                if self._polled_at <= since:
+                    self._read_ref()
+            self._wake.set()
+
     def request_refresh(self) -> None:
         """Make the polling loop read the source now instead of at its next interval."""
         self._refresh_requested = True
@@ -201,6 +210,7 @@ class RevisionIndex:
         self._wake.set()
 
     def _read_ref(self) -> None:
+        began = datetime.now(UTC)
         try:
             if (snapshot := self._source.poll(self._snapshot)) is not self._snapshot:
                 self._apply_snapshot(snapshot)
@@ -210,8 +220,9 @@ class RevisionIndex:
             _BUGS.report(error)
             self._set_ref_problem(f"reading the ref failed unexpectedly with `{type(error).__name__}`")
         else:
-            self._view = IndexView(self._view.pairs, self._view.commit)
-            self._reporter.report_ref_read(self._snapshot.commit)
+            self._set_ref_problem("")
+            self._on_event(RefRead(self._snapshot.commit))
+        self._polled_at = began
 
     def _set_ref_problem(self, problem: str) -> None:
         self._view = IndexView(self._view.pairs, self._view.commit, problem)
@@ -231,7 +242,7 @@ class RevisionIndex:
         pairs = {agent: self._pair_view(agent) for agent in snapshot.pairs}
         self._view = IndexView(pairs, snapshot.commit, before.problem)
         if is_new:
-            self._reporter.report_commit(snapshot.commit, len(pairs))
+            self._on_event(CommitRead(snapshot.commit, len(pairs)))
         self._reporter.report_listing_problems(snapshot.listing_problems, snapshot.commit)
         self._reporter.report_withdrawn(before.pairs.keys() - pairs.keys(), snapshot.commit)
         self._reporter.report_pairs(pairs)
@@ -260,27 +271,27 @@ class RevisionIndex:
         The revision in use is replaced even if the digest is the same, because the AgentTemplate's labels
         can change without affecting the digest.
         """
-        if found.candidate is None or not self._is_ready(found.agent, found.candidate):
+        if found.candidate is None or not ((attempt := self._attempt(found)) and attempt.ready):
             return
         served = ServedRevision(found.root, found.candidate)
         if self._served.get(found.agent) != served:
             self._served[found.agent] = served
             self._update_cache(partial(self._cache.save, found.agent, served))
 
-    def _is_ready(self, agent: AgentName, candidate: VerifiedRevision) -> bool:
-        attempt = self._readiness.attempt(agent, candidate.revision.revision)
-        return attempt is not None and attempt.ready
+    def _attempt(self, found: PairEntry) -> Attempt | None:
+        revision = found.candidate.revision.revision if found.candidate else ""
+        return self._readiness.attempt(found.agent, revision)
 
     def _update_cache(self, change: Callable[[], None]) -> None:
         try:
             change()
         except OSError as error:
-            self._reporter.report_cache_error(error.strerror or type(error).__name__)
+            self._on_event(CacheWriteFailed(error.strerror or type(error).__name__))
 
     def _pair_view(self, agent: AgentName) -> PairView:
         found, served = self._snapshot.pairs[agent], self._served.get(agent)
         serving = served.committed.revision if served else None
-        attempt = found.candidate and self._readiness.attempt(agent, found.candidate.revision.revision)
+        attempt = self._attempt(found)
         problem = found.problem or (attempt.problem if attempt else "")
         untried = not problem and not (attempt and attempt.ready)
         return PairView(
@@ -293,17 +304,8 @@ class RevisionIndex:
                 untried,
             ),
             serving,
-            pending=not found.problem and not self._is_rejected(found),
+            pending=not found.problem and not (attempt and attempt.rejected),
         )
-
-    def _is_rejected(self, found: PairEntry) -> bool:
-        candidate = found.candidate
-        attempt = self._readiness.attempt(found.agent, candidate.revision.revision) if candidate else None
-        return attempt is not None and attempt.rejected
-
-
-def _sort_key(agent: AgentName) -> tuple[str, str, str]:
-    return agent.namespace, agent.harness, agent.agent_template
 
 
 class RevisionPreparer(Protocol):
@@ -314,8 +316,7 @@ class RevisionPreparer(Protocol):
         ...
 
 
-def _new_backoff() -> Backoff:
-    return Backoff(INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS, jitter=(1.0, 1.0))
+_new_backoff = partial(Backoff, INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS, jitter=(1.0, 1.0))
 
 
 @dataclass(frozen=True, slots=True)
@@ -337,10 +338,9 @@ class Attempt:
 class ReadinessTracker:
     """Makes the ActorTemplates of revisions ready in Substrate, and schedules retries. Not thread-safe."""
 
-    def __init__(self, driver: RevisionPreparer, clock: Callable[[], float], timeout: float) -> None:
+    def __init__(self, driver: RevisionPreparer, clock: Callable[[], float]) -> None:
         self._driver = driver
         self._clock = clock
-        self._timeout = timeout
         self._attempts: dict[AgentName, Attempt] = {}
         self._paused_until = 0.0
         self._outage_backoff = _new_backoff()
@@ -380,9 +380,7 @@ class ReadinessTracker:
 
     def next_due(self) -> float | None:
         """Return the monotonic time of the next retry, or None if none is scheduled."""
-        times = [
-            attempt.due for attempt in self._attempts.values() if not attempt.ready and not attempt.rejected
-        ]
+        times = [it.due for it in self._attempts.values() if not it.ready and not it.rejected]
         return max(min(times), self._paused_until) if times else None
 
     def _due_attempt(self, agent: AgentName, revision: str, commit: str, now: float) -> Attempt | None:
@@ -415,7 +413,7 @@ class ReadinessTracker:
         Return two values: whether they are ready (or the error), and whether Substrate was unavailable.
         """
         try:
-            return self._driver.prepare(revision, self._timeout), False
+            return self._driver.prepare(revision, PREPARE_SECONDS), False
         except DriverUnavailableError as error:
             return error, True
         except DriverError as error:
@@ -455,11 +453,6 @@ def open_repository(location: str, ref: str, clones: Path) -> Repository:
             "the repository must be a directory, an HTTP or HTTPS URL without credentials, or an SSH address"
         )
     return RemoteRepository(location, ref, clones)
-
-
-def is_local(location: str) -> bool:
-    """Return whether a repository location is on the local file system."""
-    return local_path(location) is not None
 
 
 def local_path(location: str) -> Path | None:

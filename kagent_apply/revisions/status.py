@@ -8,11 +8,6 @@ from typing import Protocol
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
 
-"""The status of a pair that was read from Git but has not been checked in Substrate yet.
-
-This is normal and brief, so no `PairProblem` event is emitted for it.
-"""
-
 
 def unready_templates_hint(target: str) -> str:
     """Name the likely causes of ActorTemplates that stay unready. Substrate's status does not give one."""
@@ -198,15 +193,6 @@ class EventReporter:
         self._ref_problem = ""
         self._initial_sync_reported = False
 
-    def report_ref_read(self, commit: str) -> None:
-        """Report a successful poll and clear any ref error."""
-        self.report_ref_problem("")
-        self._on_event(RefRead(commit))
-
-    def report_commit(self, commit: str, pairs: int) -> None:
-        """Report that a new commit was loaded."""
-        self._on_event(CommitRead(commit, pairs))
-
     def report_ref_problem(self, problem: str) -> None:
         """Report the ref's error if it changed. An empty string reports recovery."""
         if problem != self._ref_problem:
@@ -246,7 +232,3 @@ class EventReporter:
         first = min(behind, key=lambda status: astuple(status.agent), default=None)
         example = PairProblem(first.agent, first.problem, commit) if first else None
         self._on_event(InitialSyncDone(commit, len(pairs) - len(behind), len(behind), example))
-
-    def report_cache_error(self, reason: str) -> None:
-        """Report a failed write to the revision cache."""
-        self._on_event(CacheWriteFailed(f"cannot update the revision cache: {reason}"))

@@ -190,7 +190,7 @@ class A2AHandlers:
 def _update(call: RpcContext, instance: Instance) -> Instance:
     """Move an instance to its agent's current revision, or raise the reason why the turn is refused."""
     operations = call.dependencies.operations
-    if operations.plan_update(instance).revision == instance.revision:
+    if operations.plan_update(instance) is None:
         return instance
     return operations.update(instance.creator, instance_name(instance), min(call.timeout(), _UPDATE_SECONDS))
 

@@ -40,7 +40,7 @@ from kagent_apply.instances.service import Operations
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
+from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, local_path, open_repository
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.status import Revisions
@@ -151,7 +151,7 @@ def _build_components(
     index, controller = _open_index(settings, directory, store, driver, drivers, reporter)
     if preview is not None:
         driver.prepare(preview.revision, PREPARE_SECONDS)
-    elif settings.embedded and not settings.cluster and is_local(settings.repo):
+    elif settings.embedded and not settings.cluster and local_path(settings.repo):
         # No network is involved, so load the revisions before the first request arrives.
         index.refresh()
     revisions: Revisions = (
@@ -165,6 +165,7 @@ def _build_components(
         limits=OperationLimits(step_timeout=settings.substrate_timeout),
         on_event=reporter.on_operation,
         drain_tasks=tasks.drain,
+        catch_up=None if preview else index.catch_up,
     )
     whole_instances = not settings.embedded  # Only an external Substrate can run out of workers.
     actors = Actors(store, drivers, timeout=settings.substrate_timeout, whole_instances=whole_instances)

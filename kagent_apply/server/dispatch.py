@@ -177,6 +177,7 @@ class Dispatcher:
                     name=call.name,
                     request_id=call.request_id,
                     owner=call.owner,
+                    dry_run=call.dry_run,
                     incident=failure.incident if failure else "",
                     cause=failure.cause if failure else "",
                 )

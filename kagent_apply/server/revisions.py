@@ -78,12 +78,13 @@ class RevisionHandlers:
     def update(self, request: api.UpdateInstanceRequest, call: RpcContext) -> api.UpdateInstanceResponse:
         """Move an instance to its agent's current revision, or only check that it can be moved."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        call.dry_run = request.dry_run
         creator, operations = call.authorize_instance(Verb.UPDATE, name), self.dependencies.operations
         before = self.dependencies.store.instance(name)
         if before is None or before.creator != creator or before.status.state is State.DELETED:
             raise instance_not_found()
         after = (
-            operations.plan_update(before)
+            operations.plan_update(before) or before
             if request.dry_run
             else operations.update(creator, name, call.timeout())
         )

@@ -121,6 +121,7 @@ class RpcContext:
     name: str = ""
     request_id: str = ""
     owner: str = ""
+    dry_run: bool = False
 
     def timeout(self) -> float:
         """Return the seconds until the deadline, or raise `RpcError` if it has passed."""

@@ -163,6 +163,10 @@ class SqlStore:
             lambda connection: queries.switch_revision(connection, before, after, revision, lease_request)
         )
 
+    def check_between_turns(self, instance: Instance) -> None:
+        """Raise TaskOpenError if a task of the instance is running or waiting for input."""
+        self.database.write(partial(queries.lock_between_turns, instance=instance))
+
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
         """Extend the lease on an instance's operation, and return the instance with its new `version`.
 

@@ -98,4 +98,5 @@ def test_copy_of_the_cluster_example_is_complete(tmp_path: Path) -> None:
     assert parse_policy("policy.yaml", built["ConfigMap"]["data"]["policy.yaml"].encode()).rules
     selector = built["PreparedActorTemplate"]["spec"]["workerSelector"]["matchLabels"]
     assert selector == built["WorkerPool"]["metadata"]["labels"]
-    assert run("check", "--frozen", "--strict", cwd=copy).status == 0
+    unpinned = run("check", "--frozen", "--strict", cwd=copy).err
+    assert re.findall(r"error\[(\w+)]", unpinned) == ["PlaceholderDigest"]

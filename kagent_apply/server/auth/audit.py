@@ -52,6 +52,7 @@ class RpcRecord:
     incident: str = ""
     cause: str = ""
     owner: str = ""
+    dry_run: bool = False
 
 
 def request_digest(request_id: str) -> str:
@@ -76,6 +77,7 @@ def encode_record(record: RpcRecord) -> bytes:
             "duration": round(record.seconds, 6),
             "peer": record.peer,
             **({"owner": record.owner} if record.owner else {}),
+            **({"dryRun": True} if record.dry_run else {}),
         }
     )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -15,8 +15,10 @@ import pytest
 
 from kagent_apply import Settings
 from kagent_apply.instances.expiry import IdleDeleter
+from kagent_apply.model.instance import InstanceName
 from kagent_apply.server.components import Components
 from kagent_apply.store.interface import TaskOpenError
+from kagent_apply.store.schema import TASK
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.e2e import agents, composition
@@ -111,7 +113,8 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(tmp_path: Pat
             assert "NOT_FOUND" in service.call("operator", *args).err
 
         update = ("update", "--agent", "incident-coordinator", "--all-creators")
-        assert "would move" in service.call("operator", *update, "--dry-run").out
+        planned = service.call("operator", *update, "--dry-run", "-o", "json").json
+        assert planned == {"updates": [{"id": outdated, "previousRevision": old, "revision": new}]}
         assert service.revision(outdated) == old
         assert service.call("operator", *update).out.split()[:2] == [outdated, "moved"]
         assert service.revision(outdated) == new
@@ -122,7 +125,8 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(tmp_path: Pat
         assert service.call("operator", "suspend", removed).status == 0
         assert service.call("owner", "send", removed, "hello").status == 1
         assert service.call("operator", "delete", removed).status == 0
-    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    records = list(map(json.loads, (tmp_path / "audit").read_text().splitlines()))
+    assert [it["target"] for it in records if it.get("dryRun")] == [outdated]
     on_behalf = {(it["subject"], it["verb"], it["owner"]) for it in records if "owner" in it}
     assert on_behalf == {("operator", "update", "owner"), ("operator", "delete", "owner")}
 
@@ -134,6 +138,27 @@ def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:
         assert "hello" in service.call("owner", "send", kept, "hello").out
         assert service.revision(kept) == revision("coordinator", edition(2, EXAMPLE))
         assert "has no revision" in service.call("owner", "send", removed, "hello").err
+
+
+def test_replica_with_an_older_poll_does_not_undo_an_update(tmp_path: Path) -> None:
+    with serving(tmp_path, on_new_revision="update", poll=3600) as service:
+        instance = service.create("coordinator")
+        dependencies, new = service.components.dependencies, revision("coordinator", edition(2, EXAMPLE))
+        service.upstream.commit(edition(2, EXAMPLE))
+        stored = dependencies.store.instance(InstanceName(NAMESPACE, instance))
+        assert stored
+        moved_by_another_replica = replace(stored, revision=new, updated_at=datetime.now(UTC))
+        assert dependencies.operations.plan_update(moved_by_another_replica) is None
+
+
+def test_dry_run_is_refused_while_a_task_waits(tmp_path: Path) -> None:
+    with serving(tmp_path) as service:
+        instance = service.create("coordinator")
+        service.call("owner", "send", instance, "hello")
+        service.deploy_second_edition_without_the_reviewer()
+        reopen = TASK.update().values(ended_at=None, holder=None)
+        service.components.dependencies.store.database.write(lambda it: it.execute(reopen))
+        assert service.call("owner", "update", instance, "--dry-run").status == 1
 
 
 def test_message_that_misses_an_update_does_not_run_on_the_old_revision(tmp_path: Path) -> None:

@@ -64,7 +64,7 @@ def _foreign_secret(lock: Lock) -> Lock:
 
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
     "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
-    "missing field": (lambda _, lock: lock["spec"].pop("harness"), "Accepted", "`spec.harness` is missing"),
+    "missing field": (lambda _, lock: lock["spec"].pop("target"), "Accepted", "`spec.target` is missing"),
     "image": (lambda it, _: it["spec"]["containers"][0].update(image="evil"), "ResolvedRefs", "spec digest"),
     "atespace": (lambda it, _: it["spec"]["metadata"].update(atespace="other"), "ResolvedRefs", "modified"),
     "foreign secret": (
@@ -88,7 +88,9 @@ def test_tampered_revision_is_never_served(cluster: Cluster, tmp_path: Path, cas
     found = cluster.conditions("reviewer")
     assert [found[it]["status"] for it in (condition, "Ready", "Stalled")] == ["False", "False", "True"]
     assert message in found["Ready"]["message"]
+    assert cluster.revision("reviewer")["status"]["servingRevision"] == replica.serving("reviewer")
     fresh = Replica(cluster, tmp_path / "new").run()
+    assert agent("reviewer") in {it.agent for it in fresh.controller.index.pairs()}  # It was not removed.
     assert (fresh.serving("reviewer"), cluster.reason("researcher")) == ("", "Ready")
 
 

@@ -36,7 +36,7 @@ def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Pa
     settings = {
         "repo": str(agents.upstream(tmp_path / "repository", EXAMPLE).directory),
         "ref": "main",
-        "poll": "3600",  # A server reads Git only when it starts.
+        "poll": "3600",
         "tokens": str(tokens_file(tmp_path / "tokens", 1)),
     }
     with ExitStack() as stack:
@@ -77,6 +77,12 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
         pairs = deployment.client.list_revisions(NAMESPACE).pairs
         return all(it.serving == it.committed for it in pairs) and revision in {it.serving for it in pairs}
 
+    def update(following: int) -> None:
+        try:
+            deployment.client.update(NAMESPACE, instance)
+        finally:
+            deploy(following)  # Only the restarted server sees it, and must still finish.
+
     deploy(1)
     deployment.server.kill()
     deployment.start()
@@ -84,9 +90,7 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
         # The first kill comes before any write. After each later one, the next update goes the other way.
         before, after = locks if step < 2 or step % 2 else locks[::-1]
         until(partial(is_served, after.revision))
-        if step:
-            deploy(locks.index(before))  # Only the restarted server sees it, and must still finish.
-        if not deployment.is_killed(step, partial(deployment.client.update, NAMESPACE, instance)):
+        if not deployment.is_killed(step, partial(update, locks.index(before if step else after))):
             break
         expected = after if step else before
         sent.append(str(step))

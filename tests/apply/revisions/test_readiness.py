@@ -153,7 +153,7 @@ def fake_revision(number: int) -> PreparedRevision:
 
 def test_all_pairs_back_off_during_outage() -> None:
     substrate, clock = Substrate(default=UNAVAILABLE), Clock()
-    readiness = ReadinessTracker(substrate, clock, 1.0)
+    readiness = ReadinessTracker(substrate, clock)
     wanted = {fake_revision(number).agent: fake_revision(number) for number in range(100)}
     calls = []
     for _ in range(3):
@@ -175,7 +175,7 @@ def test_all_pairs_back_off_during_outage() -> None:
 def test_isolated_failures_do_not_block_other_pairs() -> None:
     wanted = {fake_revision(number).agent: fake_revision(number) for number in range(100)}
     substrate = Substrate({fake_revision(number).revision: UNAVAILABLE for number in range(0, 100, 2)})
-    assert len(list(ReadinessTracker(substrate, Clock(), 1.0).prepare_due(wanted, "c"))) == len(wanted)
+    assert len(list(ReadinessTracker(substrate, Clock()).prepare_due(wanted, "c"))) == len(wanted)
 
 
 def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> None:

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/assistant-runtime-2baaba0d6a68.yaml
+- actortemplates/assistant-runtime-f28788b6de81.yaml
 - revision.lock.yaml

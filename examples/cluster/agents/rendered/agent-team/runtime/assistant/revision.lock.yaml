@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:ed61a80df46104293de40dcdbfd1295176d0cb0ded40794ffd257e0a13f02017
+  revision: sha256:4478ee3bb4c5ae0de324cdbdab16139e627f29bd8271be702899933800b4f10a
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -19,12 +19,12 @@ spec:
     apiVersion: api.kagent.dev/v1alpha3
     name: runtime
     variant: kagent
-    image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:ba95825a8f47bb75537475fb708d34b3490529be1c8ef1f32b0ca0ff6ac0025d
+    image: registry.example.com/kagent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:41d93ff1ff1e3f5fd7285cf65d750f5f63761bb33911c65e7ae7daeecf47a340
     fields:
       kagent: 44136fa355b3
       substrate: ed3007a4a829
-      workload: 9207af4521ce
+      workload: 05ae373fa88c
   templates:
   - path: ""
     name: assistant
@@ -124,6 +124,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: assistant-runtime-2baaba0d6a68
-    specDigest: sha256:477a1446143c667ea1d4ffbadd53ac044f29c180d1504fdb256ae27b56707b34
-    manifest: actortemplates/assistant-runtime-2baaba0d6a68.yaml
+    actorTemplate: assistant-runtime-f28788b6de81
+    specDigest: sha256:a98b156fe5e8cf2a2b170291c59d35d780ffc49824c890099f89ad7f560535b0
+    manifest: actortemplates/assistant-runtime-f28788b6de81.yaml

@@ -1,19 +1,19 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-2baaba0d6a68
+  name: assistant-runtime-f28788b6de81
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-2baaba0d6a68
+    name: assistant-runtime-f28788b6de81
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
       kagent.dev/worker-pool-namespace: agent-team
   containers:
   - name: kagent
-    image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    image: registry.example.com/kagent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
