@@ -136,7 +136,7 @@ class Project:
         skills: Mapping[str, Path] | None = None,
         pinned: bool = False,
     ) -> Plan:
-        """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
+        """Return a plan for running the agents on this machine, as `kagent-apply run` does.
 
         On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
         are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces loopback addresses in the
@@ -287,13 +287,13 @@ class Plan:
 
     @property
     def servers(self) -> list[ToolServer]:
-        """The MCP servers that the project defines or uses, with their pins. Available despite errors."""
+        """The project's MCP servers with their pinned tools. This works even if the plan has errors."""
         from kagent_render.pipeline.servers import list_servers
 
         return list(list_servers(self._report.run.preparation)) if self._report.run else []
 
     def watched_files(self) -> list[Path]:
-        """List the files of the project, its entry points and its skills, which can change the plan."""
+        """List the files that can change the plan: those of the project, its builds and its skills."""
         root, run = self._report.root, self._report.run
         paths = [*root.files.files(without=(root.config.output,) if root.config else ()).paths]
         paths += root.files.files(".kagent", without=(".kagent/artifacts",)).paths

@@ -1,7 +1,7 @@
 """The per-user disk cache of downloaded artifacts.
 
-Each artifact is a directory that is named after a hash of its source. It holds the files in `sha256-<hex>/`,
-as the vendored store does, and their digest in `entry.json`. The directory is published by renaming and
+Each artifact is a directory that is named after a hash of its source. The files are in its subdirectory
+`sha256-<hex>/`, and their digest is in `entry.json`. The directory is renamed into place when complete and
 never changes, so no locking is needed.
 
 Every read verifies the digest. Corruption is reported as an error, because downloading the artifact again

@@ -108,7 +108,7 @@ class FetchOptions:
 def resolve_sources(
     sources: Iterable[ArtifactSource], options: FetchOptions
 ) -> dict[ArtifactSource, Outcome]:
-    """Return the files of each artifact in `sources`, or the error that prevented reading them, in order.
+    """Return each artifact's files, or the error that prevented reading them, in the order of `sources`.
 
     Sources in the same OCI image, Git commit or S3 object share one download. A failure does not stop the
     other downloads.

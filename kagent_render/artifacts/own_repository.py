@@ -23,7 +23,7 @@ class OwnRepository:
         self._commits: dict[str, bool] = {}
 
     def is_source_of(self, origin: Origin) -> bool:
-        """Return whether a source is a commit that this repository has, or is in one of its remotes."""
+        """Return whether `origin` is a commit in this repository, or has the URL of one of its remotes."""
         return isinstance(origin, GitSource) and (self.has_remote(origin) or self._has_commit(origin.commit))
 
     def has_remote(self, origin: Origin) -> bool:

@@ -96,7 +96,7 @@ def _build_overview(project: Selection, *, labeled: bool) -> Overview:
 
 
 def _query_impact(projects: Sequence[Selection], overviews: Sequence[Overview], query: str) -> list[Impact]:
-    """Return the impact of `query` in each project. Raise RenderError if none of them knows it."""
+    """Return the agents that `query` affects in each project. Raise RenderError if nothing matches it."""
     file = Path(os.path.realpath(Path(query).parent), Path(query).name)
     impacts = [
         find_impact(overview, query, os.path.relpath(file, project.root.directory))
@@ -120,7 +120,7 @@ def _keep_affected(overview: Overview, impact: Impact) -> Overview:
 
 
 def _overview_lines(overview: Overview, style: Style, brief: bool) -> Iterator[str]:
-    """Format each pair and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
+    """Format each agent and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
     drawn = [_pair_lines(pair, overview.names[pair.pair], style, brief=brief) for pair in overview.pairs]
     drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.agents]
     for index, lines in enumerate(drawn):
@@ -194,7 +194,7 @@ def _platform_lines(view: PlatformView, style: Style, *, brief: bool) -> Iterato
 
 
 def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
-    """Format a boundary's ActorTemplate, allowed origins and injected credentials."""
+    """Format a sandbox's ActorTemplate, the servers it may reach and the credentials added to requests."""
     runtime = pair.runtime(path)
     if runtime.actor_template:
         yield _row("ActorTemplate", runtime.actor_template)

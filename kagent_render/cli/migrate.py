@@ -95,7 +95,7 @@ def command(
 def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
     """Mask the values in a diff that look like credentials.
 
-    A value is judged together with its YAML key or, in a `name`/`value` pair, with the name.
+    The check also considers the value's YAML key or, in a `name`/`value` pair, the name.
     """
     previous = ""
     for line in lines:

@@ -86,7 +86,7 @@ def print_reports(
 
 
 def _format_findings(reports: Sequence[RootReport], summaries: Sequence[str], options: CliOptions) -> str:
-    """Format the diagnostics for a CI system. One that has no file is attributed to `kagent-render.yaml`."""
+    """Format diagnostics for a CI system. A diagnostic without a file points at `kagent-render.yaml`."""
     from kagent_render.common.diagnostics import ci
     from kagent_render.common.diagnostics.markdown import format_markdown_report
 
@@ -232,7 +232,7 @@ def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnos
 
 
 def print_project_heading(report: RootReport, options: CliOptions, *, named: bool) -> None:
-    """Name a project before its diagnostics, because their hints have paths that are relative to it.
+    """Print a project's name before its diagnostics, because paths in hints are relative to the project.
 
     The project in the current directory gets a heading only if `named` is true.
     """
@@ -312,7 +312,7 @@ def print_agents(report: RootReport, options: CliOptions) -> None:
 
 
 def print_removals(report: RootReport, options: CliOptions) -> None:
-    """Name every removed pair and PlatformAgent on stderr."""
+    """Print the name of every removed agent and PlatformAgent to stderr."""
     names, label = report.names, Style(options.color).bad("removed")
     for owner in report.removed_agents:
         click.echo(f"{label} {names.format(owner)}", err=True, color=options.color)

@@ -52,7 +52,7 @@ def _format_json(schema: Schema) -> str:
 
 
 def _sync(directory: Path, *, write: bool) -> list[str]:
-    """Return the printable paths of the missing and outdated schema files, and write them if asked to."""
+    """Return the paths of missing and outdated schema files, for display. Optionally write those files."""
     files = {path: _format_json(schema).encode() for path, schema in build_schema_files().items()}
     stale = list(files)
     try:

@@ -52,9 +52,10 @@ class Selection:
 
 
 def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selection]:
-    """Compile the projects in the directories among `arguments`, and select the agents among them.
+    """Compile the projects that `arguments` name, and select the agents that they name.
 
-    The defaults are the current directory and all agents. Exits if a project's configuration is invalid.
+    Each argument is a directory or an agent. The defaults are the current directory and all agents. Exits if
+    a project's configuration is invalid.
 
     Raises:
         RenderError: An argument is neither an agent nor a directory.
@@ -77,7 +78,7 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
 
 
 def _open(options: CliOptions) -> list[Root]:
-    """Open the projects at a path or, if the whole repository has none, those that `init` would create."""
+    """Open the projects at a path. If the repository has none, open those that `init` would create."""
     roots = open_roots(options)
     if roots[0].config or roots[0].files.exists(CONFIG_FILE):
         return roots
@@ -119,7 +120,7 @@ def _unknown_agent_error(name: str, known: Collection[Owner]) -> RenderError:
 def print_projects(
     projects: Sequence[Selection], options: CliOptions, lines: Callable[[int, Style], Iterable[str]]
 ) -> None:
-    """Print the `lines` for the project at each index, under its directory if there are several."""
+    """Print `lines(index, style)` for each project, with a heading if there are several projects."""
     color = use_color(options.color_mode, sys.stdout)
     style = Style(color)
     for index, project in enumerate(projects):

@@ -1,4 +1,4 @@
-"""The `show` command, which prints what each agent has."""
+"""The `show` command, which prints each agent's prompt, model, tools and other settings."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
 
 
 def _describe(project: Selection) -> Iterator[_Json]:
-    """Yield the JSON for each selected agent. One that does not compile is described as far as possible."""
+    """Yield the JSON for each selected agent. An agent that does not compile is described partially."""
     preparation, directory = project.preparation, project.root.assumed or project.root.prefix or "."
     for outcome in (it for it in preparation.outcomes if it.pair in project.agents):
         if isinstance(outcome, V0Agent):

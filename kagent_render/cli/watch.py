@@ -112,9 +112,10 @@ class _WatchSession:
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
     def directories(self) -> dict[Path, int | None]:
-        """Return the directories to watch: the project at the PATH argument, and those that it builds.
+        """Return the directories to watch: the project at PATH, and any others that its builds read.
 
-        The values are inode numbers, or None for a missing directory. A new inode needs a new watch.
+        The values are inode numbers, or None for a missing directory. If an inode changes, the directory was
+        replaced and must be watched again.
         """
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
         wanted = {*(above or [self._options.path]), *self._build_directories}

@@ -1,1 +1,1 @@
-"""Diagnostics, file formats, errors and other code that every tier uses."""
+"""Diagnostics, file formats, errors and other code that all other packages use."""

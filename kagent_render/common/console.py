@@ -1,4 +1,4 @@
-"""Command line support shared by both programs: errors, lazy commands, help, color and completion."""
+"""Command line code shared by kagent-render and kagent-apply: errors, help, color and completion."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ def handle_errors(program: str, interrupted: str) -> Iterator[None]:
 def report_error(error: Exception) -> int | None:
     """Print an error that is meant for users and return its exit code. Return None for any other error.
 
-    An error is meant for users if it has an `exit_code` attribute, or if its type is `RenderError`
-    itself and not a subclass. Other exceptions are not printed, because their messages may quote
-    credentials from the input. If an error has `problems`, they are printed instead.
+    An error is meant for users if it has an `exit_code` attribute, or if its type is `RenderError` itself and
+    not a subclass. Other exceptions are not printed, because their messages may quote credentials from the
+    input. If an error has a `problems` attribute, those problems are printed instead of its message.
     """
     exit_code = ExitCode.USAGE if type(error) is RenderError else getattr(error, "exit_code", None)
     if exit_code is not None:
@@ -181,7 +181,7 @@ _SYNONYMS = {
     "plan": ("diff",),
     "validate": ("check",),
 }
-"""The commands that users of other tools try, and our commands for the same job."""
+"""Maps command names from other tools, such as `lint`, to the equivalent commands to suggest."""
 
 
 class LazyGroup(click.Group):

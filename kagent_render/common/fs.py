@@ -1,6 +1,6 @@
 """Interfaces for reading project files and writing output, independent of where the files are stored.
 
-This module does no I/O. Readers for the working tree, the Git index and commits are in `source.readers`.
+This module does no I/O. Readers for the working tree, the Git index and commits are in `sources.readers`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ STANDARD_INPUT: Final = "<stdin>"
 
 
 CONFIG_FILE: Final = "kagent-render.yaml"
-"""Name of the file that marks a project root."""
+"""Name of the file that marks a directory as a project."""
 
 
 class ReadError(RenderError):

@@ -1,4 +1,4 @@
-"""Assemble a boundary's bundle and build its container environment."""
+"""Combine the agents of one sandbox into a `Bundle`, and build its container environment."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
 def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:
     """Return the environment variables that every runtime gets, such as `KAGENT_NAME` and `PORT`.
 
-    If `tools` is true, also include the URL through which the boundary calls its Dedicated sub-agents.
+    If `tools` is true, also include the URL through which the runtime calls its Dedicated sub-agents.
     """
     values = {
         "KAGENT_NAME": name,

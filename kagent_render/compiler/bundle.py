@@ -1,4 +1,4 @@
-"""Data types for a bundle: the resolved, runtime-independent configuration of one boundary."""
+"""Data types for a bundle: the resolved, runtime-independent configuration of one sandbox (boundary)."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class HarnessModel:
 
 @value_class
 class DedicatedTool:
-    """An agent in a separate boundary, exposed to its parent as the MCP tool `invoke(task)`."""
+    """An agent in a separate sandbox, exposed to its parent as the MCP tool `invoke(task)`."""
 
     path: str
     name: str
@@ -154,13 +154,13 @@ class Bundle:
 
     @property
     def providers(self) -> tuple[Provider, ...]:
-        """The models of the boundary's agents, followed by those for memory and compaction."""
+        """The models of the sandbox's agents, followed by the models for memory and compaction."""
         of_agents = filter(None, (member.optional_provider for member in self.agent.members()))
         return (*of_agents, *(model.provider for model in self.harness_models))
 
     @property
     def calls_controller(self) -> bool:
-        """Whether the runtime is one of kagent's, or runs under kagent's controller, and must reach it."""
+        """Whether the runtime must be able to connect to kagent's controller."""
         return self.stock or not (self.on_kagent_runtime or self.harness.variant is Variant.BYO)
 
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
@@ -170,7 +170,7 @@ class Bundle:
         return () if self.on_kagent_runtime else member.skills
 
     def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
-        """Yield the providers' public origins, which kagent's controller allows even if `baseUrl` is set."""
+        """Yield the providers' public API addresses. kagent allows egress to them even with `baseUrl`."""
         if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
             yield from (
                 (provider.public_origin, provider) for provider in self.providers if provider.public_origin
@@ -178,7 +178,7 @@ class Bundle:
 
     @property
     def dedicated(self) -> tuple[DedicatedTool, ...]:
-        """The Dedicated agents that this boundary can call."""
+        """The Dedicated agents that the agents in this sandbox can call."""
         return tuple(
             tool
             for member in self.agent.members()

@@ -1,7 +1,7 @@
 """Work out which Secrets Substrate's egress gateway must add to which request headers.
 
 The container receives placeholders instead of Secret values. The egress gateway chooses the real value by
-header name and host alone, so a boundary cannot send two different values in the same header to one host. See
+header name and host alone, so a sandbox cannot send two different values in the same header to one host. See
 `docs/design/decisions.md`.
 """
 
@@ -157,7 +157,7 @@ def _host_only(destination: Destination) -> str:
 def bind_credentials(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
-    """Work out which Secrets the egress gateway must add to a boundary's requests.
+    """Work out which Secrets the egress gateway must add to a sandbox's requests.
 
     Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's
     final environment. A Secret is skipped if the Harness overrides its variable with a literal value.
@@ -192,7 +192,7 @@ def bind_credentials(
 def _keep_valid(
     uses: Iterable[SecretHeader], namespace: str, diagnostics: list[Diagnostic]
 ) -> list[SecretHeader]:
-    """Return the headers that the egress gateway can set, and add the others' errors to `diagnostics`."""
+    """Return the headers that the egress gateway can set. Add errors for the rest to `diagnostics`."""
     valid = []
     for use in uses:
         errors = list(_check_header(use, namespace))
@@ -214,7 +214,7 @@ def _overridden_warning(use: SecretHeader, winner: SecretHeader) -> Diagnostic:
 
 
 def policy_headers(bundle: Bundle) -> Iterator[SecretHeader]:
-    """Yield the credentials that a boundary's EgressPolicies add to requests."""
+    """Yield the credentials that a sandbox's EgressPolicies add to requests."""
     for policy in bundle.egress_policies:
         for index, allowed in enumerate(policy.destinations):
             if allowed.credential is not None:

@@ -1,4 +1,4 @@
-"""List the hosts that a boundary contacts and check that an egress policy can allow them."""
+"""List the hosts that a sandbox contacts and check that an egress policy can allow them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|
 
 @value_class
 class EgressUse:
-    """A host that a boundary connects to, and the manifest fields that cause the connection.
+    """A host that a sandbox connects to, and the manifest fields that cause the connection.
 
     `field` is the setting that needs the connection, and `host_field` is the one that contains the host
     name. Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
@@ -54,7 +54,7 @@ def describe_object(origin: Provenance) -> str:
 
 
 def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
-    """Yield each host that a boundary connects to, once per manifest field that needs it.
+    """Yield each host that a sandbox connects to, once per manifest field that needs it.
 
     Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
     """
@@ -73,7 +73,7 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
 
 def policy_uses(bundle: Bundle) -> Iterator[EgressUse]:
-    """Yield the hosts that a boundary's EgressPolicies allow."""
+    """Yield the hosts that a sandbox's EgressPolicies allow."""
     for egress_policy in bundle.egress_policies:
         for index, destination in enumerate(egress_policy.destinations):
             field = Provenance(egress_policy.document, ("spec", "destinations", index, "origin"))
@@ -135,7 +135,7 @@ def _url_uses(
 
 
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
-    """Report connections that a boundary needs but that a Substrate egress policy cannot allow."""
+    """Report connections that a sandbox needs but that a Substrate egress policy cannot allow."""
     uses = list(egress_uses(bundle, adapter, policy))
     yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
 
@@ -171,7 +171,7 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
 
 
 def check_full_names(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
-    """Warn about each host in a boundary's manifests that looks like the short name of a Service."""
+    """Warn about each host that a sandbox contacts whose name looks like the short name of a Service."""
     for use in egress_uses(bundle, adapter):
         if use.host_field is not None:
             yield from check_full_name(use.destination, use.host_field)
@@ -180,8 +180,8 @@ def check_full_names(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
 def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:
     """Warn about a host that looks like the short name of a Service, which an actor cannot resolve.
 
-    `SERVICE.NAMESPACE` has the same form as a public domain, so it is accepted on port 443 and if it ends in
-    a common top-level domain.
+    `SERVICE.NAMESPACE` has the same form as a public domain, so such a host gets no warning if its port is
+    443 or if it ends in a common top-level domain.
     """
     host = destination.host
     if host.endswith(".svc"):

@@ -27,7 +27,7 @@ class Provenance:
 
     @property
     def isolation_hint(self) -> str:
-        """How to give a sub-agent its own runtime, in the API version of this document."""
+        """A hint on how to give a sub-agent its own runtime, worded for this document's API version."""
         if self.document.ref.api_version == KAGENT_V1:
             return "run the sub-agent as a separate Agent"
         return "set `isolation: Dedicated` on the sub-agent's binding"

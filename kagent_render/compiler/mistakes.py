@@ -20,7 +20,7 @@ _LOCAL_URL: Final = re.compile(r"https?://localhost(?![\w.-])", re.IGNORECASE)
 
 
 def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
-    """Yield errors in the annotation for Dedicated agents, and warnings about prompts and local addresses."""
+    """Report an invalid `DEDICATED_ANNOTATION`, and warn about likely mistakes in prompts and addresses."""
     for template in list_templates(inventory):
         if template.is_v1:
             names = [tool.name for tool in template.tools if isinstance(tool, AgentBinding)]

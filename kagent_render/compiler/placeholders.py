@@ -1,4 +1,4 @@
-"""Reject authored text that a runtime would replace with the value of an environment variable.
+"""Reject user-written text that a runtime would replace with the value of an environment variable.
 
 kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and the syntax has no escape.
 """

@@ -237,7 +237,7 @@ def prepare(
 
 
 def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
-    """Return whether a diagnostic says only that the other targets do not support a kagent 0.x object."""
+    """Return whether a diagnostic only says that a kagent 0.x object is unsupported or not compiled."""
     is_first_version = diagnostic.object is not None and diagnostic.object.api_version == FIRST_VERSION
     return diagnostic.reason is Reason.AGENT_NOT_COMPILED or (
         diagnostic.reason is Reason.UNSUPPORTED_VERSION and is_first_version and not diagnostic.is_error
@@ -444,7 +444,7 @@ def _compile_boundaries(
     record: CapabilityRecord,
     context: CompileContext,
 ) -> tuple[Boundaries, list[Diagnostic]]:
-    """Run the adapter for each boundary. The key of `CompileCache` must cover everything that this reads."""
+    """Run the adapter for each sandbox. Every input used here must be part of the `CompileCache` key."""
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
     image = effective_image(harness, policy)

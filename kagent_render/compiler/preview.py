@@ -19,7 +19,7 @@ _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 """A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
 
 _LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
-"""Matches the scheme and host of a loopback URL, except HTTPS: a certificate may not cover `localhost`."""
+"""Matches the scheme and host of a loopback URL. HTTPS is excluded, as a new host could fail verification."""
 _URL_FIELDS: Final = fields_in_category("url")
 
 

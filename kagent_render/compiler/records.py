@@ -1,4 +1,4 @@
-"""Load the capability records of a root: the built-in ones and those listed in `spec.capabilities`."""
+"""Load a project's capability records: the built-in ones and those listed in `spec.capabilities`."""
 
 from __future__ import annotations
 

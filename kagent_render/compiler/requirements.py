@@ -1,4 +1,4 @@
-"""Derive the capabilities that a boundary requires and check them against a capability record."""
+"""Work out which runtime features a sandbox needs, and check them against a capability record."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _HINTS: Mapping[str, str] = {
 
 
 def derive_requirements(agent: AgentConfiguration, harness: Harness) -> tuple[Requirement, ...]:
-    """List the runtime features that a boundary needs, sorted by name.
+    """List the runtime features that a sandbox needs, sorted by name.
 
     A feature appears once for each manifest field that needs it.
     """
@@ -176,7 +176,7 @@ def _describe_server(tool: McpTool) -> str:
 def check_requirements(
     requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: Adapter
 ) -> list[Diagnostic]:
-    """Report features that a boundary needs but that its runtime lacks or has not been tested with.
+    """Report features that a sandbox needs but that its runtime lacks or has not been tested with.
 
     If the capability record or the adapter does not support a feature, every field that needs it gets an
     error. If the record marks it `unproven`, only the first such field gets a warning.

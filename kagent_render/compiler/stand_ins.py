@@ -1,7 +1,8 @@
-"""Lock a reference by name if the project does not define its object.
+"""Let agents refer to objects that the project does not define. The lock records only their names.
 
-On the lock-only targets, kagent's controller looks up references in the cluster, where a chart or another
-repository may have installed the object. An empty external object, a *stand-in*, takes its place here.
+On the targets `kagent/v1` and `kagent/v0`, kagent's controller looks up references in the cluster, where a
+chart or another repository may have installed the object. The compiler uses an empty placeholder object,
+called a *stand-in*, instead.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ _KINDS: Final = {
 
 
 def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
-    """Add a stand-in for each missing object. Return the new inventory and a warning per reference."""
+    """Add a placeholder for each missing object. Return the new inventory and a warning per reference."""
     tables: dict[str, dict[Any, Any]] = {it: dict(getattr(inventory, it)) for it, _ in _KINDS.values()}
     warnings = []
     for referrer, field, kind, name in _find_references(inventory):
@@ -71,7 +72,7 @@ def list_templates(inventory: Inventory) -> list[AgentTemplate]:
 
 
 def _find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
-    """Yield the referrer, the field below `spec`, and the kind and name of every reference."""
+    """Yield each reference as (referring object, field below `spec`, target kind, target name)."""
     for agent in inventory.agents.values():
         yield agent, ("harnessRef", "name"), "Harness", agent.harness
         if isinstance(agent.template, str):
@@ -134,7 +135,7 @@ def _create(kind: str, name: str, referrer: ManifestObject, inventory: Inventory
 
 
 def _find_prompt_keys(inventory: Inventory) -> set[str]:
-    """Return the ConfigMap keys that prompts read, directly or as in `include "source/key"`."""
+    """Return the ConfigMap keys that prompts read, either directly or through `include "source/key"`."""
     prompts = [it.system_prompt for it in list_templates(inventory)]
     texts = walk_strings([*prompts, *(it.data for it in inventory.config_maps.values())])
     included = (key for text in texts for key in re.findall(r'/([\w.-]+)["`]', text))

@@ -1,8 +1,8 @@
 """Plan the file changes that make an output branch a snapshot of a source commit.
 
 For each project, the branch has the output directory, the vendored skills and a copy of the configuration.
-Those copies list the directories that `commit` manages, and so reveal the output of a project that was moved
-or deleted.
+The copied configurations record which directories `commit` manages, so it can find the output of a project
+that was moved or deleted.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ def _check_not_blocked(branch: Reader, paths: Collection[str]) -> None:
 
 
 def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[tuple[str, str]]:
-    """Yield the directory and the output directory of each project on the branch that `source` owns."""
+    """Yield (project directory, output directory) for each project on the branch that this run manages."""
     for path in branch.files(hidden=True).paths:
         project = path.removesuffix(BRANCH_CONFIG).rstrip("/")
         if f"/{path}".endswith(f"/{BRANCH_CONFIG}") and source.owns(project):

@@ -19,7 +19,7 @@ USES: Final = "uses"
 _GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
 
 _KINDS: Final = {"RemoteMCPServer": "server", "MCPServer": "server", "Secret": "secret", "Host": "host"}
-"""The dependencies that have a look of their own. Every other one is an `object`."""
+"""The kinds of dependency that are drawn in their own style. All others are drawn as `object`."""
 
 _FILLS: Final = {
     "agent": "#ddf4ff",
@@ -86,7 +86,7 @@ class Arrow:
 
 @dataclass
 class Diagram:
-    """A diagram that can be written as Mermaid or DOT. Its ids hold no user text, so need no escaping."""
+    """A diagram that can be written as Mermaid or DOT. Its ids have no user text and need no escaping."""
 
     boxes: list[Box] = field(default_factory=list)
     vertices: list[Vertex] = field(default_factory=list)

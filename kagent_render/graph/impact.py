@@ -1,7 +1,7 @@
 """Find the pairs and PlatformAgents that a change to an object, file, artifact or image would affect.
 
-Each way in which an agent uses something is a route, such as Secret, ModelConfig, AgentTemplate. A
-query affects the agents whose routes contain a matching step.
+A route is a chain of references that ends at an agent, such as Secret -> ModelConfig -> AgentTemplate. An
+agent is affected if one of its routes contains the queried object.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.graph.overview import Dependency, Marked, Overview, PairView, PlatformView
 
 _Route = tuple[str | None, tuple[Dependency, ...]]
-"""`DependencyChain.agent`, and the steps that lead to it."""
+"""The affected sub-agent or plugin, as in `DependencyChain.agent`, and the objects that lead to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ Impact = dict[Owner, list[DependencyChain]]
 
 
 def find_impact(overview: Overview, query: str, path: str) -> Impact | None:
-    """Return the users of what `query` names, or of the file at `path`, relative to the project.
+    """Return the agents that depend on the object `query`, or on the project-relative file `path`.
 
     `query` is `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image or a digest. The result is None if
     nothing of that name is defined or used.
@@ -63,7 +63,7 @@ def mark_affected(impact: Impact) -> Marked:
 
 
 def _match(step: Dependency, namespace: str, query: str, path: str) -> str | None:
-    """Return the step's label, with the key if the query has one, or None if the step does not match."""
+    """Return `KIND/NAME[/KEY]` if the dependency `step` matches the query, or else None."""
     if path == step.path or (step.aliases and query in (step.name, *step.aliases)):
         return step.label
     for text in (query, query.removeprefix(f"{namespace}/")):
@@ -107,7 +107,7 @@ def _platform_routes(view: PlatformView) -> Iterator[_Route]:
 
 
 def _routes_through(user: Dependency, uses: Sequence[Dependency], agent: str | None) -> Iterator[_Route]:
-    """Yield the route from `user` to an agent, and one from each of `user`'s dependencies."""
+    """Yield the chains of references that end at `user`: itself alone, and one for each of `uses`."""
     yield agent, (user,)
     direct = {use.label: use for use in uses if not use.through}
     for use in uses:

@@ -215,7 +215,7 @@ class Overview:
 
 
 def build_overview(preparation: Preparation, config: RenderConfig, names: Mapping[Owner, str]) -> Overview:
-    """Build the overview of the pairs and PlatformAgents in `names`, which has their display names."""
+    """Build the overview of the agents in `names`, which maps each agent to its display name."""
     return Overview(
         tuple(
             _v0_view(it) if isinstance(it, V0Agent) else _pair_view(it, preparation)

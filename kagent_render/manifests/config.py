@@ -32,13 +32,16 @@ V0_TARGET: Final = "kagent/v0"
 """The target for agents that the controller of kagent 0.9 or 0.10 runs."""
 
 LOCK_ONLY_TARGETS: Final = (CONTROLLER_TARGET, V0_TARGET)
-"""The targets on which the cluster gets the source manifests. Both compile the agents of both APIs."""
+"""The targets that render only locks, because kagent's controller reads the source manifests.
+
+Each of these targets compiles both kagent 0.x and kagent 1.0 agents.
+"""
 
 TARGETS: Final = ("ateapi/v1", *LOCK_ONLY_TARGETS, "ate.dev/v1alpha1")
 """Valid values of `spec.target`."""
 
 SNAPSHOT_LOCATION_GATE: Final = "PerTemplateSnapshotLocation"
-"""The preview gate without which Substrate 1.0 rejects a snapshot location in an ActorTemplate."""
+"""The Substrate 1.0 feature gate that must be on for an ActorTemplate to set a snapshot location."""
 
 
 @value_class
@@ -189,7 +192,7 @@ class RetentionConfig:
 
 @value_class
 class EntryPointConfig:
-    """One item of `spec.entrypoints`. `kind` is its key, and the fields after `path` apply only to `helm`."""
+    """One item of `spec.entrypoints`. `kind` is its YAML key. Fields after `path` apply only to `helm`."""
 
     kind: str
     path: str
@@ -273,20 +276,21 @@ def _walk_up(directory: str) -> Iterator[str]:
 
 @value_class
 class EntryPoint:
-    """The result of building a kustomization, deployer or chart. Paths are relative to the project.
+    """The objects built from a kustomization, Flux Kustomization, Argo CD Application or Helm chart.
 
     Attributes:
-        kind: "kustomize", "flux", "argocd" or "helm".
-        path: The directory of the kustomization or chart, or the file that defines the deployer.
+        kind: "kustomize", "flux", "argocd" or "helm". Flux and Argo CD objects are called deployers.
+        path: The directory of the kustomization or chart, or the file that defines the deployer. Like all
+            paths here, it is relative to the project.
         label: The name to show in messages.
         documents: The built objects that the renderer uses. Empty if the build failed.
         inputs: The files that affect the build, including missing ones.
         patches: The inputs that are kustomize patches.
-        origin: Identifies the repository and branch that a deployer reads, and the variables that its
-            agents take from objects that nothing deploys.
+        origin: Identifies the repository and branch that a deployer reads. It also covers the Flux variables
+            that the agents take from objects that are never deployed.
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
-        texts: The YAML of all objects, if a program built them.
+        texts: The YAML of all objects, if kustomize or Helm was run.
         resources: The inputs whose objects kustomize or the deployer includes.
     """
 

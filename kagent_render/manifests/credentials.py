@@ -86,7 +86,7 @@ def find_key(text: str) -> str | None:
 
 
 def is_opaque_key(name: str) -> bool:
-    """Return whether what should name a Secret or its key looks like an API key without a known prefix."""
+    """Return whether a Secret's name or key looks like a pasted API key, even without a known prefix."""
     return re.search("[A-Za-z0-9]{32}", name) is not None and _is_random(name)
 
 

@@ -222,7 +222,7 @@ def check_variables(document: Document) -> list[Diagnostic]:
 
 
 def _check_secret_names(document: Document) -> list[Diagnostic]:
-    """Report references to generated Secrets whose names cannot be locked."""
+    """Report references to generated Secrets whose names depend on file contents and so can vary."""
     fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
     message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
     hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"

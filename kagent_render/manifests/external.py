@@ -18,7 +18,7 @@ from kagent_render.manifests.config import EntryPoint
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
 STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
-"""The `Document.path` of an external object that has no record, so that only its name is known."""
+"""The `Document.path` of an object that is not in `.kagent/external/` either, so only its name is known."""
 
 _CHART_OBJECTS: Final = {
     "ModelConfig": ("default-model-config",),
@@ -91,7 +91,7 @@ def report_missing(
 
 
 def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic]:
-    """Report the external objects that an entry point would deploy."""
+    """Report objects in `.kagent/external/` that Flux, Argo CD or a kustomization would deploy."""
     for entry in entrypoints:
         for document in filter(is_external, entry.documents):
             yield document.diagnostic(

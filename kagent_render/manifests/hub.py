@@ -303,7 +303,7 @@ class AgentTemplate(ManifestObject):
     output_schema_strict: bool = False
 
     def __post_init__(self) -> None:
-        """Let the compiler use the field paths of `kagent.dev` AgentTemplates for kagent 1.0 too."""
+        """Let diagnostics for a kagent 1.0 template accept the field paths of the `kagent.dev` API."""
         if self.is_v1:
             translate = _inline_template_field if self.is_inline else _v1_template_field
             object.__setattr__(self, "document", translate_fields(self.document, translate))
@@ -407,8 +407,8 @@ class Tls:
 class McpServer(ManifestObject):
     """Connection settings from a RemoteMCPServer or MCPServer.
 
-    Timeouts are in seconds. `terminate_on_close` is None for SSE. A preview gives each kagent 0.x agent a
-    copy of its servers, and sets `copy_of` to the original's namespace and name.
+    Timeouts are in seconds. `terminate_on_close` is None for SSE. For a local run, each kagent 0.x agent gets
+    its own copy of its servers. The copy sets `copy_of` to the original's namespace and name.
     """
 
     url: str
@@ -424,7 +424,7 @@ class McpServer(ManifestObject):
 
     @property
     def identity(self) -> tuple[str, str]:
-        """The namespace and name by which users, pins and `--mcp` know the server."""
+        """The namespace and name that identify the server in messages, tool pins and `--mcp`."""
         return self.copy_of or (self.namespace, self.name)
 
 
@@ -569,7 +569,8 @@ class Inventory:
         broken: Objects that exist but are invalid. A pair that refers to one fails, but does not
             misleadingly report the object as missing.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
-        tool_pins: The pin of each MCP server that has one. It is None if its file is damaged.
+        tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
+            file is invalid.
     """
 
     harnesses: Mapping[tuple[str, str], Harness]

@@ -48,7 +48,7 @@ SUPPORTING_KINDS: Final = frozenset(
         ("bitnami.com", "SealedSecret"),
     )
 )
-"""The group and kind of objects whose errors are reported only if a primary object references them."""
+"""The group and kind of objects whose errors are reported only if a `PRIMARY_KINDS` object uses them."""
 _MAX_KIND_LENGTH: Final = 63
 _KIND_SIMILARITY: Final = 0.8  # low enough for one wrong or transposed letter in `Agent`
 
@@ -169,7 +169,7 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether this is an agent kind that only lock-only targets compile, such as a 0.x Agent.
+    """Return whether only `kagent/v0` and `kagent/v1` compile this kind of agent, such as a 0.x Agent.
 
     SandboxTemplates count too, because agents can run code in sandboxes that have their own egress.
     """
@@ -229,7 +229,7 @@ class CachedLocator:
 
 
 DEDICATED_ANNOTATION: Final = "render.kagent.dev/dedicated"
-"""Names the sub-agents of a kagent 1.0 template that run in their own sandboxes, separated by commas."""
+"""The annotation that lists, separated by commas, the sub-agents that run in their own sandboxes."""
 
 
 def list_dedicated(document: Document) -> list[str]:

@@ -22,8 +22,8 @@ class Option:
     Attributes:
         key: The name in the runtime's configuration, or None if the field is not written there.
         category: `url` and `connection` say how to reach the model. Any other field is a model option, which
-            the runtime's capability record must list. In a review, `tuning` is neutral, a `limit` is
-            widening if it rises, and any other change is widening.
+            the runtime's capability record must list. A review treats a `tuning` change as neutral. Raising a
+            `limit`, or changing any other option, widens access.
         form: How to write the value. `number` parses a decimal string, `always` writes the key even if the
             field is unset, `unless default` omits `default`, and `guardrail` keeps Bedrock's key order.
         default: The CRD's default, which counts as unset.

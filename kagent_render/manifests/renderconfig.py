@@ -273,7 +273,7 @@ class ArtifactsSpec(StrictModel):
 
 
 class RetentionSpec(StrictModel):
-    """Protection of ActorTemplates that have left Git but that instances may still use."""
+    """Protects ActorTemplates that were removed from Git but that running instances may still use."""
 
     protect: bool = RetentionConfig().protect
     """Whether to add annotations that stop Argo CD and Flux from pruning ActorTemplates."""
@@ -293,7 +293,7 @@ class HelmSpec(StrictModel):
 
 
 class EntryPointSpec(StrictModel):
-    """Something that the deployer builds. Paths may leave the project, but not the repository."""
+    """A kustomization, Flux or Argo CD object, or chart to build. It may be anywhere in the repository."""
 
     rules = (exactly_one("kustomize", "flux", "argocd", "helm"),)
 
@@ -316,7 +316,7 @@ class RenderConfigSpec(StrictModel):
     namespace: DnsLabel | None = None
     """Namespace for objects that have none after they are built."""
     entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
-    """Kustomizations, deployers and charts to build. By default, all but charts are discovered."""
+    """Kustomizations, Flux or Argo CD objects and charts to build. By default, all but charts are found."""
     output: OutputPath = DEFAULT_OUTPUT
     """Output directory, relative to the project."""
     controller: ControllerSpec | None = None

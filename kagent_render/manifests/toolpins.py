@@ -45,9 +45,9 @@ class ToolDefinition(StrictModel):
     name: Name
     """The tool's name on its server."""
     read_only: bool = False
-    """Your own statement that a tool without annotations changes nothing."""
+    """Set this yourself to mark the tool as read-only if the server gives it no annotations."""
     description: str = ""
-    """The text that the model gets."""
+    """The tool's description, as the model sees it."""
     annotations: dict[str, Any] | None = None
     """The server's claims about the tool, such as `readOnlyHint` and `destructiveHint`."""
     input_schema: dict[str, Any]
@@ -99,7 +99,7 @@ class PinnedTool:
 
     @property
     def entry(self) -> dict[str, Any]:
-        """The tool as it is written in a pin."""
+        """The tool's entry in its `.kagent/tools/` file."""
         return {"name": self.name, **({"readOnly": True} if self.marked_read_only else {}), **self.definition}
 
     def to_yaml(self) -> str:
@@ -125,11 +125,11 @@ class ToolPin:
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """Each tool as one line of JSON, sorted by name. This is the form in a lock."""
+        """Each tool as one line of JSON, sorted by name. Locks store the tools in this format."""
         return tuple(json.dumps(self.tools[name].entry, separators=(",", ":")) for name in sorted(self.tools))
 
     def select(self, names: Collection[str]) -> "ToolPin":
-        """Return the part of the pin that a binding selects. If `names` is empty, that is all of it."""
+        """Return a copy with only the tools in `names`, or with all tools if `names` is empty."""
         return replace(
             self, tools={name: it for name, it in self.tools.items() if name in names or not names}
         )
@@ -155,24 +155,24 @@ class ToolPin:
 
 
 def digest_definitions(lines: Iterable[str]) -> str:
-    """Return the digest under which an actor requests `ToolPin.lines`."""
+    """Return the digest that a runtime uses to download the tool definitions in `lines`."""
     return tree_digest(pack_definitions(lines))
 
 
 def pack_definitions(lines: Iterable[str]) -> Package:
-    """Return the package in which an actor receives `ToolPin.lines`. It is delivered like a skill."""
+    """Package the tool definitions in `lines`, so that a runtime can download them like a skill."""
     return Package({"tools.jsonl": PackageFile("\n".join(lines).encode())})
 
 
 @value_class
 class ToolPins:
-    """The pins of a project, by namespace and server name. A pin that is damaged is None."""
+    """A project's pinned tools, by namespace and server name. The value is None for an invalid file."""
 
     by_server: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)
     errors: tuple[Diagnostic, ...] = ()
 
     def check_used(self, servers: Collection[tuple[str, str]]) -> Iterator[Diagnostic]:
-        """Warn about each pin whose namespace and name are not among `servers`."""
+        """Warn about each tool pin file for an MCP server that is not in `servers`."""
         for key, pin in self.by_server.items():
             if pin is not None and key not in servers:
                 yield Diagnostic(
@@ -239,7 +239,7 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
 
 
 def _parse_integer(text: str) -> int | float:
-    """Undo the YAML reader's conversion of a float such as `1e308` to an integer that no provider accepts."""
+    """Restore a huge float such as `1e308`. The YAML reader makes it an integer, which providers reject."""
     return int(text) if abs(int(text)) < 2**63 else float(text)
 
 

@@ -73,7 +73,7 @@ AGENT_SHAPE: Final = {
     },
     "sandbox": {"network": {"allowedDomains": [str]}},
 }
-"""The types of the fields in an agent's spec that are interpreted. They are also what `migrate` converts."""
+"""The expected type of each 0.x agent field that the renderer understands and `migrate` converts."""
 
 _TYPE_NAMES: Final[dict[type, str]] = {str: "a string", int: "an integer", list: "a list", dict: "an object"}
 _SELECTORS: Final = {
@@ -87,7 +87,7 @@ _SECRET_FIELDS: Final = {"apiKeySecret": "apiKeySecretKey", "caCertSecretRef": "
 
 @value_class
 class Reference:
-    """A field that names another object. `namespace` is None if it is that of the referring object."""
+    """A field that names another object. `namespace` is None if both objects are in the same namespace."""
 
     field: FieldPath
     kind: str
@@ -97,7 +97,7 @@ class Reference:
 
 
 def check_shape(value: Any, shape: Any, field: FieldPath) -> Iterator[tuple[FieldPath, str | None]]:
-    """Yield each field of the wrong type with the type it needs, and each one outside `shape` with None."""
+    """Yield (path, expected type) for each wrongly typed field, and (path, None) for each unknown field."""
     expected: Any = shape if isinstance(shape, type) else type(shape)
     if not isinstance(value, expected):
         yield field, _TYPE_NAMES[expected]
@@ -191,7 +191,7 @@ def deployment_field(agent: Document) -> FieldPath:
 
 
 def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
-    """Yield the field, name and entry of each skill of an agent that has the right shape."""
+    """Yield the field, name and entry of each skill. The agent's fields must have the expected types."""
     for key in ("refs", "gitRefs", "s3Refs"):
         for index, skill in enumerate(get_list(agent.value, "spec", "skills", key)):
             parts = (str(get_field(skill, it) or "").strip("/") for it in ("path", "url", "uri"))
@@ -207,7 +207,7 @@ def merge_headers(server_spec: Any, tool: Any) -> list[Any]:
 
 
 def service_server_spec(server: Document, host: str) -> dict[str, Any] | None:
-    """Return the spec of a RemoteMCPServer that reaches a kmcp MCPServer or a Service as kagent 0.x does.
+    """Return a RemoteMCPServer spec with the address that kagent 0.x uses for an MCPServer or Service.
 
     `host` is the DNS name of the Service. Return None if it is unclear which port of a Service serves MCP.
     """

@@ -130,7 +130,7 @@ class Tls(StrictModel):
 
 
 def _one_credential(first: str, second: str) -> CrossFieldRule:
-    """Build a rule that forbids two fields together, even if one of them is `false`."""
+    """Build a rule that forbids setting both fields, even if one of them is set to `false`."""
     return dataclasses.replace(at_most_one(first, second), field=(second,))
 
 

@@ -133,7 +133,7 @@ def _to_diagnostic(
 
 
 def _suggest_remote_server(document: Document, field: FieldPath) -> str | None:
-    """Return the object to write if the invalid `field` binds a kmcp MCPServer, which kagent 1.0 cannot."""
+    """Return a hint to use a RemoteMCPServer if `field` names an MCPServer, which kagent 1.0 cannot use."""
     reference = get_field(document.value, *field[:-1]) if field[-2:] == ("server", "kind") else None
     if get_field(reference, "kind") != "MCPServer":
         return None
@@ -433,8 +433,8 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
     """Return whether to show a field's `CustomMessage` for the pydantic error type `error`.
 
-    Custom messages describe invalid values. One is also used for a missing field only if it has its own
-    reason code, instead of the generic `InvalidSpec`.
+    Custom messages describe invalid values. For a missing field, the custom message is used only if its
+    reason code is not the generic `InvalidSpec`.
     """
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 

@@ -66,8 +66,8 @@ class Survey:
     Attributes:
         objects: The kagent and kube-agents objects, as they are deployed. If a kustomization cannot be
             built, its objects are read from the source files.
-        entrypoints: The discovered entry points, the deployers elsewhere in the repository that deploy the
-            directory, and the Helm charts that define agents.
+        entrypoints: The builds found in the directory, the Flux and Argo CD objects elsewhere in the
+            repository that deploy it, and the Helm charts that define agents.
         diagnostics: The files and entry points that could not be read or built.
         namespace: The namespace for objects that have none, or None if no default is needed.
         chart_agents: The group and kind of the agents in Helm templates, even if they cannot be built.
@@ -92,9 +92,9 @@ class Survey:
 
     @property
     def target(self) -> str:
-        """The target to propose: the lock-only one for the API of the agents, or else `ateapi/v1`.
+        """The `spec.target` to propose: `kagent/v1` or `kagent/v0` to match the agents, or `ateapi/v1`.
 
-        kagent's controller cannot run `kagent.dev` Harnesses, so these need `ateapi/v1` too.
+        kagent's controller cannot run `kagent.dev` Harnesses, so a directory that has one gets `ateapi/v1`.
         """
         kinds = {(it.ref.group, it.ref.kind) for it in self.objects} | self.chart_agents
         if (OLD_GROUP, "Harness") in kinds:
@@ -131,8 +131,8 @@ class Survey:
     def separate_directories(self) -> list[str]:
         """The directories of plain manifests that need a project of their own.
 
-        A directory is listed if it defines an object that an agent uses and another directory also defines.
-        If there are several environments, it is also listed if it has an agent that no entry point builds.
+        A directory is listed if it and another directory both define an object that an agent uses. If there
+        are several environments, it is also listed if it has an agent that no entry point builds.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
         built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
@@ -174,8 +174,8 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
 def assume_roots(options: RunOptions) -> list[Root]:
     """Open `options.path` with the configurations that `init` would write. Return [] if it has no agents.
 
-    kagent 0.x agents get a single project, in which each environment's definition is an agent of its own.
-    An agent then keeps its name when a change makes two environments differ.
+    kagent 0.x agents always go into a single project, where each environment's definition counts as a
+    separate agent. This keeps an agent's name stable if a change makes two environments differ.
     """
     survey = _survey(options) if options.path.is_dir() or options.revision else None
     if survey is None:
@@ -234,9 +234,9 @@ def _survey(options: RunOptions) -> Survey | None:
 
 
 def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
-    """Return the entry points to list if deployers elsewhere in the repository deploy the directory.
+    """Return the `spec.entrypoints` for a directory that Flux or Argo CD objects outside it deploy.
 
-    The result has the outside deployers, plus any local entry points that they do not deploy.
+    The result has those Flux and Argo CD objects, plus any local entry points that they do not deploy.
     """
     checkout = root.checkout
     if not checkout.root:
@@ -320,7 +320,7 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
 
 
 def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
-    """Yield the kagent objects of the entry points that could not be built, as they are written."""
+    """Yield the kagent objects of each failed build, read directly from their source files."""
     failed = (it for it in sources.entrypoints if not it.documents)
     paths = {path for it in failed for path in it.inputs.difference(it.patches)}
     for path in sorted(paths - {it.path for it in sources.documents}):

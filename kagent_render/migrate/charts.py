@@ -1,4 +1,4 @@
-"""Check Helm templates, which cannot be parsed and may define objects that the values do not enable."""
+"""Check Helm templates before a migration. They are not valid YAML, and values may disable some objects."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ _MARKER: Final = "kagent-migrate-offset-"
 
 
 def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
-    """Return whether a Helm template defines only the kinds of `objects`, and includes nothing else."""
+    """Return whether a Helm template has only the kinds in `objects`, and includes no other templates."""
     kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
     includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
     return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
 
 
 def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Path, list[str]]:
-    """Describe the objects in each template that Helm does not output, and that expanding it would delete.
+    """Describe the objects that each template defines but that the current Helm values disable.
 
-    Counting objects is not enough, because a loop can hide a disabled one. The charts are therefore built
-    with a marker field in each object.
+    Replacing the template with its output would delete them. Counting objects is not enough, because a loop
+    can output extra ones, so the charts are built with a marker field in each object.
     """
     workspace = Workspace(roots[0])
     for path in templates:
@@ -55,7 +55,7 @@ def _insert_marker(field: re.Match[str]) -> str:
 
 
 def _describe(template: str, offset: int) -> str:
-    """Return the kind and name, as they are written, of the object that has a field at `offset`."""
+    """Return the kind and name of the object at character `offset` of a Helm template."""
     start = template.rfind("\n---", 0, offset) + 1
     kind = re.search(r"""(?m)^ *kind: *["']?(\w+)""", template[start:])
     name = re.search(r"""(?s)metadata:.*?\bname: *["']?((?:\{\{.*?\}\}|[\w.-])+)""", template[start:])

@@ -38,7 +38,7 @@ class Expectation:
     """A 1.0 object that must be deployed after the migration.
 
     Attributes:
-        build: The deployed 0.x object that it replaces, or for which it was generated.
+        build: The deployed 0.x object that the new object replaces or was generated for.
         name: The name that is written in the file, before an overlay adds a prefix or suffix.
         value: The manifest as it must be deployed.
     """
@@ -64,7 +64,7 @@ class Converted:
 
 
 class Conversion:
-    """The conversion of all 0.x objects in a catalog, except those in `skipped`.
+    """Converts all the 0.x objects in a `Catalog`, except those in `skipped`.
 
     A ModelConfig or RemoteMCPServer stays as it is while an unconverted agent uses it. Converted Agents
     then get a 1.0 copy of it.
@@ -138,7 +138,7 @@ class Conversion:
             )
 
     def _check(self, build: Build) -> Iterator[Diagnostic]:
-        """Yield an Agent's losses, and errors for invalid fields and for references that do not resolve."""
+        """Report the settings that an Agent would lose, its invalid fields and its broken references."""
         agent = build.document
         found = check_agent(agent, build.unit.config.target)
         yield from found
@@ -243,7 +243,8 @@ class Conversion:
     def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
         """Yield the EgressPolicy, ModelConfigs and RemoteMCPServers that must be generated for an Agent.
 
-        Each item is `((kind, replaces, preferred name), spec)`. `AgentConverter.names` explains `replaces`.
+        Each item is `((kind, replaces, preferred name), spec)`. For the meaning of `replaces`, see
+        `AgentConverter.names`.
         """
         agent = build.document
         if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
@@ -273,7 +274,7 @@ class Conversion:
                 yield ("RemoteMCPServer", server_key(tool), it.name), spec
 
     def _copy_spec(self, source: SourceObject, build: Build, reference: Reference, used: Document) -> Any:
-        """Return the spec for an Agent's own copy of a model or server, and record its losses."""
+        """Return the spec for an Agent's own copy of a model or server, and record any dropped settings."""
         spec = dependency_converter(used, self._catalog.namespaces).convert_patch(used.value)["spec"]
         spec.pop("allowedNamespaces", None)
         losses = list(check_dependency(used))
@@ -332,7 +333,7 @@ class Conversion:
 
 
 def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
-    """Return the build that overlays change least. Its settings are the ones to write into the base."""
+    """Return the deployed version of an object that overlays change least, to write into the base."""
     written = set(walk_fields(source.written.value))
     return min(builds, key=lambda it: len(written.symmetric_difference(walk_fields(it.document.value))))
 

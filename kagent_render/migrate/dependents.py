@@ -1,4 +1,4 @@
-"""Find what depends on the converted objects, but is not converted with them.
+"""Find files and objects that depend on the migrated objects but are not migrated themselves.
 
 `plan.py` verifies only what the migrated projects build. The checks here cover the whole repository.
 """
@@ -41,7 +41,7 @@ _OWN_OBJECT: Final = re.compile(
 
 
 def check_installation(root: Root) -> Diagnostic:
-    """Warn that kagent 0.x cannot read the result. Name the version, if the repository installs the chart."""
+    """Warn that kagent 0.x cannot read the migrated files. Name the installed chart version, if known."""
     checkout = root.checkout
     warning = Diagnostic(
         Reason.MIGRATION_INCOMPLETE,
@@ -128,7 +128,7 @@ def _may_equal(written: object, deployed: str | None) -> bool:
 
 
 class UnbuiltUsers:
-    """Finds the kustomizations and deployers that use an edited file, but that no migrated project builds.
+    """Finds kustomizations and Flux or Argo CD objects that use an edited file but that no project builds.
 
     Their patches are not converted, so they would fail or silently stop matching. Paths are relative to the
     repository, except for the absolute paths in `edited`.
@@ -143,7 +143,7 @@ class UnbuiltUsers:
         self._built = {self._locate(path) for unit in catalog.units for path in unit.inputs}
 
     def check(self) -> Iterator[Diagnostic]:
-        """Report each one as an error, or as a warning if a project's `spec.sources` excludes it."""
+        """Report each such file as an error, or as a warning if a project's `spec.sources` excludes it."""
         finder = self._finder
         found = (it for path in finder.manifests if path not in self._built for it in finder.candidates(path))
         users = [it for it in found if self._is_local(it) and finder.reach(it) & self._edited]
@@ -156,13 +156,13 @@ class UnbuiltUsers:
         return self._checkout.to_repository(os.path.relpath(path, self._root.directory))
 
     def _is_local(self, candidate: Candidate) -> bool:
-        """Return False for a deployer that reads another repository, or that is only a patch for one."""
+        """Return False for a Flux or Argo CD object that reads another repository or is only a patch."""
         options = candidate.deployer.options if candidate.deployer else None
         is_complete = options is None or "path" in options or "sourceRef" in options
         return is_complete and not self._finder.is_foreign(candidate)
 
     def _find_included(self, user: Candidate, users: Sequence[Candidate]) -> set[str]:
-        """Return the files that `user` reads through another overlay, which is checked separately."""
+        """Return the files that the build `user` gets from another overlay, which is checked separately."""
         inputs, included = user.plan.inputs, set[str]()
         for other in users:
             if other is not user and not other.deployer and other.path in inputs:
@@ -178,7 +178,7 @@ class UnbuiltUsers:
         return included
 
     def _changes_objects(self, user: Candidate, own: set[str]) -> bool:
-        """Return whether `user` renames or patches 0.x objects, or adds some, through the files in `own`."""
+        """Return whether the files in `own` make the build `user` rename, patch or add 0.x objects."""
         plan, read = user.plan, self._checkout.documents
         if any(it.ref.api_version == OLD_VERSION for path in own - self._built for it in read(path)):
             return True

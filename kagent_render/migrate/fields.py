@@ -76,7 +76,7 @@ class Converter:
     urls: dict[str, str] = field(default_factory=dict)
 
     def move(self, path: FieldPath) -> FieldPath | None:
-        """Return the path that a field has after the conversion, or None if the object loses the field."""
+        """Return the path that a field has after the conversion, or None if the field is dropped."""
         if path[:3] in REMOVED_FIELDS:
             return None
         return (*path[:-1], _RENAMED_FIELDS[path]) if path in _RENAMED_FIELDS else path

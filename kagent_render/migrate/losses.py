@@ -55,7 +55,7 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
 
 
 def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
-    """Report what blocks an Agent's migration or would be lost. Without errors, its fields are well typed."""
+    """Report what blocks an Agent's migration or would be lost. This includes wrongly typed fields."""
     found = list(_check_fields(agent))
     if any(it.is_error for it in found):
         return found

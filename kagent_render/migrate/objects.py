@@ -1,4 +1,4 @@
-"""Find the kagent objects to migrate, both as they are written and as they are deployed.
+"""Find the kagent objects to migrate, both in their source files and after overlays are applied.
 
 For example, take an Agent in a kustomize base that a staging and a production overlay include. Each overlay
 is a `Unit`. The Agent is one `SourceObject` with two `Build`s, one for each overlay.
@@ -35,7 +35,7 @@ _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
 class Unit:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
-    `key` matches a unit with its counterpart after the files are edited. It consists of the project's
+    `key` identifies the same unit before and after the files are edited. It consists of the project's
     directory, the entry point's label or the files' directory, and a number if labels are equal.
     """
 
@@ -66,7 +66,7 @@ class Unit:
         return self.entry is not None and self.entry.kind == "helm"
 
     def escape(self, value: Any) -> Any:
-        """Return what a file must contain for this unit to deploy `value`, such as `$${A}` for `${A}`."""
+        """Escape `value` so that Flux deploys it unchanged. For example, `${A}` becomes `$${A}`."""
         if self.entry is None or not self.entry.substitutes:
             return value
         if isinstance(value, dict):
@@ -78,7 +78,7 @@ class Unit:
 
 @dataclass(frozen=True, eq=False)
 class Build:
-    """An object as one unit deploys it. `prefix` and `suffix` are what kustomize added to its name."""
+    """An object as one `Unit` deploys it. `prefix` and `suffix` are what kustomize added to its name."""
 
     unit: Unit
     document: Document
@@ -91,7 +91,7 @@ class Build:
         return self.unit, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:
-        """Return the name under which another object in the same file would be deployed."""
+        """Add this object's kustomize prefix and suffix to the `name` of another object in the same file."""
         return f"{self.prefix}{name}{self.suffix}"
 
 
@@ -168,7 +168,7 @@ class Catalog:
         )
 
     def find_service(self, build: Build, name: str, namespace: str | None) -> Document | None:
-        """Return a Kubernetes Service as it is written."""
+        """Return a Kubernetes Service from its source file, without overlays applied."""
         root = build.unit.root
         if root.directory not in self._services:
             entries = (it.entry for it in self.units if it.root is root and it.entry)
@@ -177,7 +177,7 @@ class Catalog:
 
 
 def _as_written(unit: Unit, document: Document) -> Document:
-    """Return an object without the changes of overlays and default namespaces, if a file contains it."""
+    """Return an object as its source file has it, without overlays or a default namespace, if possible."""
     if unit.is_chart or not document.ref.group.endswith("kagent.dev"):
         return document
     source = source_document(document) or document

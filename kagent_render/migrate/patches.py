@@ -58,7 +58,7 @@ def convert_patches(
 
 
 def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str, Any]]) -> None:
-    """Append entries to the `patches` of a unit's entry point. Do nothing if it cannot have patches."""
+    """Append to the `patches` of the file that builds `unit`. Do nothing if it cannot have patches."""
     entry = unit.entry
     if entry is None or unit.is_chart:
         return
@@ -171,7 +171,7 @@ class _Overlay:
         return variants
 
     def _store(self, entry: Any, file: Path | None, text: str) -> Any:
-        """Put the text of a patch into its file or, if there is none, into the entry. Return the entry."""
+        """Write a patch to `file`, or inline in its `patches` entry if `file` is None. Return the entry."""
         if file:
             self._workspace.write(file, text)
             return entry

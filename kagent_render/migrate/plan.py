@@ -1,7 +1,7 @@
 """Plan a migration from kagent 0.x to 1.0, and verify it before anything is written.
 
-An object is converted twice: as it is written in its file, and as each entry point deploys it. Building the
-edited files must give the same result as converting what was deployed before, and that result must compile.
+Each object is converted in two forms: as written in its file, and as deployed after overlays are applied. The
+first gives the edited files. Building those files must reproduce the second, and the result must compile.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
 _OVERLAY_HINT: Final = "remove the patch or transformer for this object, migrate, and then write it for 1.0"
 
 _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
-"""The spec of every definition of each deployed object, by `Unit.key`."""
+"""The specs of the deployed objects, by `Unit.key`. An object that is defined twice has two specs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A diagnostic with paths relative to `root`. `source` is the object that it is about, if it is known."""
+    """A diagnostic with paths relative to `root`. `source` is the affected object, if known."""
 
     root: Root
     diagnostic: Diagnostic
@@ -175,7 +175,7 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Fi
 
 
 def _switch_target(root: Root) -> Root:
-    """Give a `kagent/v0` project the target `kagent/v1`, and placeholders for what Harnesses need."""
+    """Change a project's target from `kagent/v0` to `kagent/v1`, and add placeholder Harness settings."""
     config = root.config
     if config is None or config.target != V0_TARGET:
         return root
@@ -341,7 +341,7 @@ def _compare(
 
 
 def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion) -> Iterator[Finding]:
-    """Report unconverted objects that the edits change, and Agents that a patch no longer deletes."""
+    """Report side effects of the edits: changes to unconverted objects, and deleted Agents that reappear."""
     converted = {build.document for source in conversion.converted for build in source.builds}
     for unit in catalog.units:
         after = specs[unit.key]
@@ -385,7 +385,7 @@ def _json_patch(path: str, actual: Any, wanted: Any) -> Iterator[dict[str, Any]]
 
 
 def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
-    """Compile projects and yield their errors. An error that affects several pairs is yielded for each."""
+    """Compile projects and yield their errors. An error that affects several agents is repeated for each."""
     for root in roots:
         assert root.config is not None
         result = prepare_root(root, root.config, options, no_progress)

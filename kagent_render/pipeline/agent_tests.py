@@ -43,10 +43,10 @@ class AgentCase:
     """A test case and its latest transcript.
 
     Attributes:
-        agent: The agent's name for messages. `pair` is its `namespace/harness/template`.
-        field: The case's place in `document`.
-        evaluators: The evaluators of the case and of its file, by their place in `document`.
-        digest: What a current transcript records. Empty if the agent does not compile.
+        agent: The agent's name for messages. `pair` is the agent's `namespace/harness/template`.
+        field: The case's field path in `document`.
+        evaluators: The evaluators of the case and of its file, keyed by field path in `document`.
+        digest: The digest that an up-to-date transcript must have. Empty if the agent does not compile.
         path: The transcript's file, relative to the project. `text` is its content.
     """
 
@@ -63,7 +63,7 @@ class AgentCase:
 
     @property
     def state(self) -> Literal["missing", "stale", "other model", "failed", "passed"]:
-        """What the transcript says about the case as it is now."""
+        """Whether the case's transcript is missing, stale, from another model, failed or passed."""
         if self.transcript is None:
             return "missing"
         if not self.digest or self.transcript.digest != self.digest:
@@ -99,7 +99,7 @@ class AgentTests:
         self.orphans = [it for it in saved if it.endswith(".yaml") and it not in self.cases]
 
     def warnings(self) -> Iterator[Diagnostic]:
-        """Yield a warning for each invalid file, and each transcript that is not current or has failed."""
+        """Yield a warning for each invalid test file, and for each outdated or failed transcript."""
         found = list(self.errors)
         for case in (it for it in self.cases.values() if it.digest and it.state != "passed"):
             subject = f"the test `{case.spec.name}` of `{case.agent}`"

@@ -239,7 +239,7 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
 
 
 class CompileCache:
-    """Skips compiling the pairs that had no diagnostics when they were last compiled from the same inputs.
+    """Skips compiling an agent if it had no diagnostics when it was last compiled from the same inputs.
 
     Use one instance for one run over one project.
     """

@@ -45,9 +45,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RootRun:
-    """A compiled project, the files that it should have, and how an output directory differs from them.
+    """A compiled project, its expected output files, and how the existing output differs from them.
 
-    `staged` lists the output paths in the Git index if only those may be deleted from the working tree.
+    With `--staged`, `staged` lists the output paths in the Git index. Only those may be deleted from the
+    working tree.
     """
 
     root: Root
@@ -70,7 +71,7 @@ class RootRun:
         return deduplicate([*self.preparation.all_diagnostics, *of_agents])
 
     def compare_with(self, output: OutputReader, options: RunOptions) -> RootRun:
-        """Return a copy whose drift is measured against another directory, without planning again."""
+        """Return a copy that compares the same expected files with another output directory."""
         drift = Drift(self.agents, self.plan, output, self.preparation, self.config, options)
         return dataclasses.replace(self, drift=drift)
 
@@ -103,7 +104,7 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> RootRepor
 
 
 def has_tests(root: Root) -> bool:
-    """Return whether a project has test files. Manifests from stdin have none."""
+    """Return whether a project has test files. Always False if the manifests come from stdin."""
     return root.reader is root.files and bool(root.files.files(TEST_DIRECTORY).paths)
 
 

@@ -310,8 +310,8 @@ def lock_output(
 ) -> Iterator[None]:
     """Hold an exclusive lock on the output directory, creating it if needed.
 
-    This uses `flock` on the directory itself, so there is no lock file for Git to see or a crash to leave
-    behind. `on_wait` is called once if another process holds the lock.
+    This uses `flock` on the directory itself, so no lock file shows up in Git or remains after a crash.
+    `on_wait` is called once if another process holds the lock.
 
     Raises:
         OutputError: The lock was not acquired within `timeout` seconds.

@@ -239,7 +239,7 @@ class Drift:
                     yield path
 
     def _check_orphans(self) -> Iterator[Diagnostic]:
-        """Report the locks of deleted agents, and other generated files that nothing else explains."""
+        """Report the locks of deleted agents, and other generated files that are no longer needed."""
         for owner, paths in self._orphaned.items():
             if owner is None or self.by_owner.get(owner):
                 continue

@@ -200,7 +200,7 @@ def check_store_index(
 ) -> Iterator[Diagnostic]:
     """Report artifacts that are used but not vendored, or vendored but no longer used.
 
-    Nothing is reported if the project has no vendored store or failed to compile.
+    Nothing is reported if the project has no `.kagent/artifacts` or failed to compile.
     """
     if preparation.failed or not root.files.exists(INDEX_PATH):
         return

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.lock.model import Lock
 
 _MAX_OBJECT_BYTES: Final = 1_048_576
-"""By default, etcd accepts 1.5 MiB, which must also hold the status and the managed fields."""
+"""etcd's default limit is 1.5 MiB. This leaves room for an object's status and managed fields."""
 
 
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
@@ -134,7 +134,7 @@ def _render_platform_agent(
 def check_objects(
     pair: PairRef, root_template: Document, files: Files, names: Counter[tuple[str, str]]
 ) -> Iterator[Diagnostic]:
-    """Report files that a cluster cannot hold as objects. `names` counts the uses of each lock's name."""
+    """Report output that Kubernetes would reject for its size or name. `names` counts each name's uses."""
     report = partial(root_template.diagnostic, field=("metadata", "name"))
     name = object_name(pair)
     if names[pair.namespace, name] > 1 or not NAME_PATTERN.fullmatch(name):
@@ -167,7 +167,7 @@ def plan_directory(
 
 
 def find_rendered_owners(output: OutputReader) -> Iterator[Owner]:
-    """Yield the pair or PlatformAgent that each lock and kustomization in `output` belongs to."""
+    """Yield the agent or PlatformAgent that each lock and kustomization in `output` belongs to."""
     for entry in output.entries():
         parsed = classify_path(entry.path)
         if parsed is not None and parsed.owner is not None and parsed.role is not FileRole.MANIFEST:

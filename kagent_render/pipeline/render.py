@@ -74,8 +74,8 @@ def plan_write(
 
     Args:
         agents: The compiled agents.
-        compare: Compares agents with each version of the output: first the one that will be committed, and
-            last the one to write to. They differ only with `--staged`.
+        compare: Compares agents with the existing output. Its first result is for the output that will be
+            committed, and its last is for the directory to write to. The two differ only with `--staged`.
         keep_going: Write the other agents if some failed.
         strict: Treat warnings as errors.
     """

@@ -41,7 +41,7 @@ class AgentResult:
     """The result of rendering a pair or a PlatformAgent.
 
     Attributes:
-        outcome: What its compiler produced.
+        outcome: The compiled pair or PlatformAgent.
         diagnostics: The problems that determine its status conditions.
         revision: The revision digest, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
@@ -57,7 +57,7 @@ class AgentResult:
 
     @property
     def pair(self) -> PairRef:
-        """`owner`, for callers that know that it is a pair."""
+        """The same as `owner`, but typed as `PairRef`. Do not use it for a PlatformAgent."""
         assert isinstance(self.owner, PairRef)
         return self.owner
 

@@ -1,4 +1,4 @@
-"""Load a rendered revision and verify it without compiling its sources.
+"""Load an agent's rendered lock and ActorTemplates, and verify them without compiling the sources.
 
 Matching digests do not prove that kagent-render wrote the files, because anyone who can commit can
 compute digests. The ActorTemplates and egress rules are therefore validated too.
@@ -25,10 +25,10 @@ from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.toolpins import digest_definitions
 
 MAX_BOUNDARIES: Final = 64
-"""The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""
+"""The maximum number of sandboxes per agent. It equals the maximum number of agents in one tree."""
 
 MAX_LABELS: Final = 256
-"""The maximum number of labels per AgentTemplate. Each adds an index entry for every instance."""
+"""The maximum number of labels per AgentTemplate. kagent-apply indexes each label for every instance."""
 
 _CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
 

@@ -72,8 +72,8 @@ class Root:
         diagnostics: The problems found in the RenderConfig.
         merge_sides: The files of the project on each side of an unfinished merge, rebase or cherry-pick.
         top: Outside Git, the directory of `repository_files` that entry points must not leave.
-        assumed: None unless the project has no `kagent-render.yaml`, and `config` is what `init` would write.
-            It is then the name of the environment, or "" if there is only one.
+        assumed: Set only if the project has no `kagent-render.yaml`, in which case `config` is what `init`
+            would write. The value is the environment's name, or "" if there is only one environment.
     """
 
     directory: Path
@@ -92,7 +92,7 @@ class Root:
 
     @property
     def checkout(self) -> Checkout:
-        """The files that the entry points of this project may use."""
+        """The repository files that this project's kustomize and Helm builds may read."""
         repository = Subdirectory(self.repository_files, self.top) if self.top else self.repository_files
         return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
 

@@ -34,7 +34,7 @@ class ToolServer:
         service: The name and namespace of a Service, if the URL's host has that form.
         command: For display only: the command of the kmcp stdio server behind that Service, if any.
         is_used: Whether a template binds the server.
-        pin_error: The reason that the server's pin cannot be read, if it is damaged.
+        pin_error: Why the server's file in `.kagent/tools/` cannot be read, if it is invalid.
     """
 
     namespace: str

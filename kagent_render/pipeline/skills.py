@@ -25,14 +25,14 @@ from kagent_render.sources.readers import WorkTree
 def load_skills(
     lock: Lock, project: Path | Reader, *, repository: Path | None = None, fetched: Packages | None = None
 ) -> Mapping[str, MemoryFiles]:
-    """Return the verified files of each skill in a lock, and of each selection of pinned tools, by digest.
+    """Return the verified files of a lock's skills and pinned tool definitions, keyed by digest.
 
     Skills are read from the vendored store, the cache or their source, with the same credentials as `render`.
 
     Args:
         lock: The lock of a revision from `load_revision`.
         project: The directory that contains `kagent-render.yaml`, or a reader for it.
-        repository: A local Git repository from which the commits that it has are read.
+        repository: A local Git repository. Commits that it contains are not downloaded.
         fetched: Artifacts that need not be read again.
 
     Raises:

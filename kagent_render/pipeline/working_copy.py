@@ -1,4 +1,4 @@
-"""Skills that are pinned to a commit of the project's own repository, and their working copies."""
+"""Compare or replace skills pinned to the project's own repository with their files in the working tree."""
 
 from __future__ import annotations
 
@@ -65,10 +65,11 @@ def _join(source: ArtifactSource, inner: str) -> str:
 
 
 class LocalSkills:
-    """Replaces pinned skills with directories for a preview, so that they are not downloaded.
+    """Replaces pinned skills with local directories for a local run, so that they are not downloaded.
 
-    `directories` are the user's choices, by skill name. Any other skill that is pinned to the project's own
-    repository is replaced with its working copy. `packages` collects the files under made-up sources.
+    `directories` maps skill names to the directories that the user chose. Any other skill that is pinned to
+    the project's own repository is replaced with its working copy. `packages` collects the files, keyed by a
+    placeholder Git source.
     """
 
     def __init__(self, root: Root, directories: Mapping[str, Path]) -> None:
@@ -77,7 +78,7 @@ class LocalSkills:
         self._own = OwnRepository(root.repository)
 
     def apply(self, inventory: Inventory) -> Inventory:
-        """Return the inventory with the skills replaced. Raise RenderError if a chosen one is invalid."""
+        """Return the inventory with skills replaced. Raise RenderError if a directory is not a skill."""
         return map_templates(inventory, self._replace)
 
     def _replace(self, template: AgentTemplate) -> AgentTemplate:

@@ -1,6 +1,6 @@
 """Compare the test transcripts of two versions of a project.
 
-A pull request can forge a transcript, so nothing here affects whether a review is widening.
+A pull request can forge a transcript, so transcripts never affect whether the review reports wider access.
 """
 
 from __future__ import annotations

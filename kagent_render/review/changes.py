@@ -133,7 +133,7 @@ class Change:
         note: Explains why part of the change cannot be shown.
         lock_only: The committed locks differ in this way, but the source manifests do not.
         detail: Extra context from the manifests. Like the values, it must be escaped for display.
-        is_critical: The change widens a destructive tool that needs no approval, and is shown first.
+        is_critical: The change gives access to a destructive tool without approval. It is shown first.
     """
 
     topic: Topic
@@ -197,9 +197,10 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _expand_all_tools(facts: FactsByKey, others: FactsByKey) -> dict[tuple[str, str, str], Fact]:
-    """Return `facts` plus each tool that `others` names and that `facts` grants by binding a whole server.
+    """Expand each "all tools" grant in `facts` to the individual tools that `others` names.
 
-    Replacing all tools with a list then adds no tool, and each listed tool's approval can be compared.
+    Changing from "all tools" to an explicit list is then not reported as adding tools, and each listed tool's
+    approval setting can be compared.
     """
     expanded = dict(facts)
     for key, fact in others.items():

@@ -1,8 +1,9 @@
-"""Review what agents depend on but the renderer does not compile, on the lock-only targets.
+"""Review changes to objects that agents depend on but that the renderer does not compile.
 
-The cluster runs what the deployer builds, so an agent also changes with the source of its entry point,
-kagent's chart, whatever answers at an MCP server's address, and the objects that produce its Secrets. The
-effect of such a change is unknown, so it is widening. All paths are relative to the repository.
+On the targets `kagent/v1` and `kagent/v0`, the cluster runs whatever Flux or Argo CD builds. An agent
+therefore also depends on their Git source, on kagent's Helm chart, on the workloads behind its MCP servers,
+and on the objects that create its Secrets. The effect of changing these is unknown, so it counts as widening
+access. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ _SCHEDULING_FIELDS: Final = (
 )
 """The fields of `spec` that decide only when an object is reconciled, or how many copies run."""
 _DEPLOYER_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
-"""The fields of a deployer that decide what it applies and where, but that do not affect the build."""
+"""The Flux and Argo CD fields that decide what is applied and where, but do not affect the build."""
 _FIELDS_WITHOUT_EDITS: Final = (
     "apiversion",
     "kind",
@@ -74,13 +75,13 @@ _NAMES_AN_OBJECT: Final = re.compile(
 _widening = partial(widening, topics.DEPENDENCY)
 
 _Copies = tuple[tuple[str, Document], ...]
-"""The copies of an object, each with a place: its file, or something that includes or builds it."""
+"""The copies of an object, each labelled with its file, or with the kustomization or build that has it."""
 _INCLUDED: Final = "included by: "
 _BUILT: Final = "built by: "
 
 
 class Dependencies:
-    """Compares the objects around the agents in the base and the head of a repository."""
+    """Compares the objects that agents depend on in the old (base) and new (head) version of a repository."""
 
     def __init__(self, base: Finder, head: Finder) -> None:
         self._base = base
@@ -88,7 +89,7 @@ class Dependencies:
         self._has_changed = cache(lambda path: base.checkout.peek(path) != head.checkout.peek(path))
 
     def find_changes(self, before: RootRun | None, after: RootRun | None) -> dict[Owner | None, list[Change]]:
-        """Return the changes for each agent in both versions of a project, and under None for the project."""
+        """Return the changes for each agent that both versions have. Project-wide ones have the key None."""
         if not (before and after and after.config.locks_only):
             return {}
         old, new = _Project(before), _Project(after)
@@ -125,7 +126,7 @@ class Dependencies:
         return {owner: found for owner, found in changes.items() if found}
 
     def _read(self, side: Finder, path: str) -> Iterator[Document]:
-        """Yield the objects in a file. The parser drops a Secret's values, so a digest stands for them."""
+        """Yield the objects in a file. A Secret's values are replaced with their digest."""
         checkout = (side if self._has_changed(path) else self._head).checkout
         for document in checkout.documents(path):
             for generator in as_list(document.value.get("secretGenerator")):
@@ -166,7 +167,7 @@ class Dependencies:
         return affected
 
     def _find_disguised(self, base: Builder, head: Builder) -> Iterator[Change]:
-        """Report builds that have no manifest of an agent, but may turn another object into one."""
+        """Report builds in which a patch or variable may turn some other object into a kagent object."""
         known = [it.value for entry in base.entrypoints for it in entry.documents if is_primary(it)]
         note = "this build may turn another object into a kagent object; give that its own manifest"
         resources = {path for it in self._head.all_candidates for path in it.plan.resources}
@@ -250,9 +251,10 @@ class _Project:
         return used
 
     def is_deployed(self, document: Document, agents: Sequence[Document], base: _Project) -> bool:
-        """Return whether the cluster gets an object from this manifest, as far as it gets the agent.
+        """Return whether deploying the agent also deploys the object in `document`.
 
-        A pull request can add a kustomization or deployer that nothing applies, so those prove nothing.
+        A newly added kustomization or Flux or Argo CD object does not count, because a pull request can add
+        one that is never applied.
         """
         entries = self._builders[document.ref, document.path]
         own = [entry for it in agents for entry in self._builders[it.ref, it.path]]
@@ -265,7 +267,7 @@ class _Project:
 
 
 class _Version:
-    """All objects in one version of the repository: as they are written, and as `entrypoints` build them."""
+    """All objects in one version of the repository, both from source files and built by `entrypoints`."""
 
     def __init__(
         self, finder: Finder, entrypoints: Iterable[EntryPoint], read: Callable[[str], Iterable[Document]]
@@ -306,7 +308,8 @@ class _Version:
     ) -> list[Document]:
         """Return all copies of each uncompiled object that an agent depends on.
 
-        `used` has the objects that the agent uses in the head, so a reference that it drops is not a change.
+        `used` has the objects that the agent uses in the new version. Objects that it no longer uses are
+        therefore not compared.
         """
         found, reviewed = list(self._chart), project.files | base.files
         for reference in (it for document in used for it in project.references(document)):
@@ -323,14 +326,14 @@ class _Version:
         return found
 
     def find_builders(self, paths: set[str], documents: Iterable[Document]) -> Iterator[object]:
-        """Yield the identity of each deployer, and each incomplete build, that has these files or objects."""
+        """Identify the Flux or Argo CD objects, and incomplete builds, that read these files or objects."""
         paths = paths.union(it.path for it in documents if it in self._written)
         for candidate, inputs in (*self._deployers, *self._partly_built):
             if not paths.isdisjoint(inputs):
                 yield candidate.identity
 
     def group(self, documents: Iterable[Document], builders: set[object]) -> defaultdict[str, _Copies]:
-        """Group some objects, and the settings of the results of `find_builders`, by kind and name."""
+        """Group `documents`, and the settings of the builds in `builders`, by kind and name."""
         found = list(documents)
         found += (
             it for each, _ in self._deployers if each.identity in builders for it in self._find_source(each)
@@ -344,7 +347,7 @@ class _Version:
         return objects
 
     def _list_places(self, document: Document) -> Iterator[tuple[str, Document]]:
-        """Yield the places of an object, so that it also changes if it starts or stops being deployed."""
+        """Yield each file and build that has an object, to detect when it starts or stops being deployed."""
         if document in self._built:
             yield _BUILT + self._built[document], document
             return
@@ -366,7 +369,7 @@ class _Version:
         return found
 
     def _describe_edits(self, candidate: Candidate) -> Iterator[Document]:
-        """Yield a digest of how a kustomization or deployer that cannot be built changes its resources."""
+        """Yield a digest of the edits, such as patches, that an unbuildable kustomization would make."""
         checkout, deployer, plan = self._finder.checkout, candidate.deployer, candidate.plan
         # If only an included kustomization is left out, the build shows the generated ConfigMaps.
         ignored = _FIELDS_WITHOUT_EDITS if plan.errors else (*_FIELDS_WITHOUT_EDITS, "configmapgenerator")
@@ -384,7 +387,7 @@ class _Version:
                 yield Document(candidate.path, {"unbuiltEdits": digest}, document.locator)
 
     def _describe_source(self, candidate: Candidate) -> Iterator[Document]:
-        """Yield a deployer's choice of source and cluster, its ignore files, and where its variables are."""
+        """Yield a Flux or Argo CD object's source and cluster settings, ignore files and variable files."""
         assert candidate.deployer is not None
         deployer, checkout = candidate.deployer, self._finder.checkout
         document = deployer.document
@@ -463,7 +466,7 @@ def _compare(name: str, before: _Copies, after: _Copies) -> Change | None:
 
 
 def _list_lines(values: Iterable[Any]) -> dict[str, str]:
-    """Map each line of each field of some objects to the form in which it may be shown."""
+    """Map each `field: line` of text in some objects to the same line with credentials hidden."""
     lines = {}
     for field, text in (it for value in values for it in flatten(key_by_name(value)) if it[1] != "{}"):
         parts = reveal(text).rstrip("\n").split("\n")

@@ -1,4 +1,4 @@
-"""Describe what an agent has as JSON data, for the `show` command.
+"""Describe an agent's prompt, model, tools and other settings as JSON data, for the `show` command.
 
 `docs/guides/inspecting.md` lists the keys. Values that may be credentials are hidden, as in a review.
 """
@@ -30,11 +30,11 @@ from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.v0 import list_approvals, v0_facts
 
 _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
-"""Facts that have keys of their own, or that repeat others."""
+"""The properties to leave out of the settings, because the JSON shows them elsewhere."""
 
 
 def describe_pair(compiled: CompiledPair, policy: Policy) -> dict[str, Any]:
-    """Return an agent's runtime and Harness, and what it and each of its sub-agents can use."""
+    """Describe an agent's runtime and Harness, and the models and tools of it and its sub-agents."""
     boundaries = [boundary for boundary, _ in compiled.boundaries]
     members = {it.path: (it, each.bundle) for each in boundaries for it in each.bundle.agent.members()}
     facts = list(pair_facts(compiled, policy))
@@ -162,7 +162,7 @@ def describe_platform_agent(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def describe_v0_agent(agent: V0Agent) -> dict[str, Any]:
-    """Return what a kagent 0.x agent and each agent that it calls can use, in the form of `describe_pair`."""
+    """Describe a kagent 0.x agent and the agents that it calls, in the same format as `describe_pair`."""
     lock, facts = pin_agent(agent), list(v0_facts(agent))
     return {
         "target": lock.target,

@@ -107,7 +107,7 @@ def diff_revisions(
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """The base or the head of the comparison, with the files of the whole repository."""
+    """One of the two compared versions (base or head), with the files of the whole repository."""
 
     ref: SideRef
     options: RunOptions
@@ -326,10 +326,10 @@ class _ReviewBuilder:
 def _match_agents(
     old: Mapping[Owner, SubjectSnapshot], new: Mapping[Owner, SubjectSnapshot], owners: set[Owner]
 ) -> list[tuple[Owner | None, Owner]]:
-    """Return the names in the base and in the head of each agent to compare.
+    """Return (old name, new name) for each agent to compare.
 
     An Agent object keeps its identity if its Harness or API version changes. If it has several definitions,
-    each is compared with those that were deployed from the same place.
+    each is compared with the old definitions from the same build or file.
     """
     namesakes: defaultdict[tuple[str, str], list[PairRef]] = defaultdict(list)
     for pair in (it for it in owners if isinstance(it, PairRef)):

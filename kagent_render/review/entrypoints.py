@@ -42,11 +42,11 @@ _widening = partial(widening, topics.ENTRY_POINT)
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
-    """Report entry points that started or stopped building an object that both the base and the head have.
+    """Report builds that started or stopped including an object that exists in both versions.
 
     Without this check, a pull request could hide a change by compiling a new overlay that reverts the change
-    but is never deployed. Files that the renderer can no longer follow completely are reported too.
-    So are new agents that are not compiled.
+    but is never deployed. Files whose build the renderer can no longer fully reproduce are reported too, as
+    are new agents that are not compiled.
     """
     existed, exists = ({it.label for it in run.preparation.entrypoints} for run in (before, after))
     old, new = (_entrypoints_by_object(run) if existed or exists else {} for run in (before, after))
@@ -88,7 +88,7 @@ def _entrypoints_by_object(run: RootRun) -> dict[ObjectRef, set[tuple[str, str]]
 
 
 def _used_objects(documents: Sequence[Document], config_maps: Iterable[str] = ()) -> list[Document]:
-    """Leave out Secrets, and the ConfigMaps that are neither referenced nor named in `config_maps`."""
+    """Return the kagent objects, plus the ConfigMaps that they reference or that `config_maps` names."""
     names = {*find_config_map_names(documents), *config_maps}
     return [it for it in documents if is_primary(it) or (it.ref.kind == "ConfigMap" and it.ref.name in names)]
 
@@ -115,13 +115,13 @@ class _Compiled:
         self.deployers.update(convert(entry.path) for entry in entrypoints)
 
     def covers(self, candidate: Candidate) -> bool:
-        """Return whether one project builds all of a candidate, without leaving out a nested project."""
+        """Return whether a single project's build reads every file that `candidate` needs."""
         is_built = candidate.path in (self.deployers if candidate.deployer else self.files)
         return is_built and any(candidate.plan.inputs <= inputs for inputs in self.builds)
 
 
 class UncompiledOverlays:
-    """Examines the kustomizations and deployers that use a project's manifests, but that no project compiles.
+    """Examines kustomizations and Flux or Argo CD objects that use a project's files but are not compiled.
 
     Args:
         base: The files of the whole repository in the base.
@@ -143,8 +143,9 @@ class UncompiledOverlays:
     def find_changes(self, run: RootRun) -> Iterator[Change]:
         """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
 
-        Changes that they only inherit from compiled files are left out, because the review shows those.
-        On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot compute.
+        A change that an overlay only inherits from a compiled file is left out, because the review already
+        shows it. On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot
+        compute.
         """
         if run.config.locks_only:
             changes = (
@@ -267,7 +268,7 @@ class UncompiledOverlays:
         return compiled
 
     def _has_changed(self, candidate: Candidate, manifests: set[str], run: RootRun) -> bool:
-        """Build a candidate with and without the changes to files that no project compiles, and compare."""
+        """Return whether edits to files that no project compiles change what `candidate` builds."""
         reviewed = self._compiled.files - {candidate.path}
         mixed = self._open(_MixedFiles(self._base, self._head, reviewed))
         earlier = [it for it in mixed.candidates(candidate.path) if it.identity[:2] == candidate.identity[:2]]

@@ -54,7 +54,7 @@ REDACTED: Final = "(not shown)"
 ALL_TOOLS_SUFFIX: Final = " (all tools)"
 
 PinnedTools = Mapping[tuple[str, str], PinnedTool]
-"""Pinned tools by the `KIND NAME` of their server and their own name."""
+"""Pinned tools, keyed by (`KIND NAME` of the server, tool name)."""
 
 _BOOLEANS: Final = ("true", "false")
 DEFAULT_MEMORY_DAYS: Final = 15
@@ -241,7 +241,7 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
 
 
 def _external_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the objects that the cluster supplies. A pull request can write any record of them."""
+    """Yield the objects that are not deployed from the project. Their recorded copies could be forged."""
     objects = [(path, it.kind, it.name) for it in lock.inputs if it.external for path in it.used_by]
     objects += ((it.path, it.kind, it.name) for it in lock.templates if it.external and not it.inline)
     objects += [("", "Harness", lock.harness.name)] if lock.harness.external else []
@@ -437,7 +437,7 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
 
 
 def model_facts(path: str, spec: Mapping[str, Any], name: str, endpoint: str) -> Iterator[Fact]:
-    """Yield the facts of a ModelConfig, given its spec with defaults, its model's name and its URL."""
+    """Yield a ModelConfig's properties for comparison, given its defaulted spec, model name and URL."""
     yield Fact(topics.MODEL, path, "", f"{spec.get('provider')} {name}")
     yield _url_fact(topics.ENDPOINT, path, "", endpoint)
     if get_field(spec, "tls", "disableVerify"):
@@ -488,7 +488,7 @@ def pinned_tools(agent: AgentConfiguration) -> PinnedTools:
 def expand_pinned(
     approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools, *, is_enforced: bool
 ) -> dict[tuple[str, str | None], str]:
-    """Add each pinned tool that "all tools" stands for. Where pins are enforced, it stands for no others."""
+    """Expand "all tools" to the server's pinned tools. If `is_enforced`, drop the "all tools" entry."""
     replaced = {(label, None) for label, _ in pinned} if is_enforced else set()
     result = {key: value for key, value in approvals.items() if key not in replaced}
     for label, name in pinned:
@@ -499,7 +499,7 @@ def expand_pinned(
 def approval_facts(
     path: str, approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools
 ) -> Iterator[Fact]:
-    """Yield the facts of each tool, its approval and its pin. `tool_approvals` describes `approvals`."""
+    """Yield each tool, its approval setting and its pinned definition. See `tool_approvals`."""
     for (label, name), value in approvals.items():
         title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
         is_guarded, tool = value == topics.APPROVAL_REQUIRED, pinned.get((label, name or ""))
@@ -531,7 +531,7 @@ def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:
 
 
 def server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
-    """Yield the facts of an MCP server's connection, except for its headers."""
+    """Yield an MCP server's connection settings for comparison, except for its headers."""
     address = f"{redact_url(server.url)} {server.protocol}" if server.url else "(not in the project)"
     yield Fact(topics.SERVER, path, label, address, server.url, parent)
     if server.tls is not None and server.tls.disable_verify:

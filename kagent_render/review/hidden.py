@@ -70,7 +70,7 @@ def _decode(run: str) -> str:
 
 
 def _read_bytes(run: str) -> Iterator[bytes]:
-    """Yield what the characters mean as tags, as variation selectors, and as bits."""
+    """Decode hidden characters in three ways: as Unicode tags, as variation selectors and as binary."""
     yield bytes(it - _TAG_OFFSET for it in map(ord, run) if _TAG_OFFSET + 0x20 <= it < _TAG_OFFSET + 0x7F)
     yield bytes(_SELECTORS[it] for it in map(ord, run) if it in _SELECTORS)
     for one in sorted(set(run)) if len(set(run)) == 2 and len(run) % 8 == 0 else ():

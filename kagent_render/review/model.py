@@ -369,7 +369,7 @@ class SideRef:
 
 @dataclass(frozen=True, slots=True)
 class SideErrors:
-    """The errors from compiling one project in the base or the head, and the head's outdated skill pins."""
+    """The compile errors of one version of a project. For the head, it also reports outdated skill pins."""
 
     side: SideRef
     root: Root

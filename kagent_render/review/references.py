@@ -1,7 +1,7 @@
 """Follow references between Kubernetes objects of any kind, without knowing their schemas.
 
-A reference is a string in a field whose name, or whose sibling `kind`, suggests the kind of an object with
-that name. The result may include too much, which makes a review stricter.
+A string counts as a reference if an object has that name, and if the field's name or a `kind` field next to
+it suggests that object's kind. False matches are possible, but they only make a review stricter.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _FIELD_NAMES: Final = {
     "RemoteMCPServer": "server$",
     "PersistentVolumeClaim": "claimname",
 }
-"""Patterns for the lower-case names of the fields that refer to a kind. The default is the kind itself."""
+"""For each kind, a pattern for the lower-case names of fields that refer to it. Defaults to the kind."""
 
 _ADDRESS_FIELD: Final = re.compile("url$|host$|endpoint$")
 _CLUSTER_HOST: Final = re.compile(
@@ -113,7 +113,7 @@ def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
 
 
 class ObjectIndex:
-    """Looks up references among some objects. An object without a namespace may be in any."""
+    """Looks up references among some objects. An object without a namespace matches every namespace."""
 
     def __init__(self, documents: Iterable[Document]) -> None:
         self.documents = list(documents)
@@ -123,7 +123,7 @@ class ObjectIndex:
                 self._by_name[str(name)].append((kind, namespace, document))
 
     def find_named(self, namespace: str | None, name: str) -> list[tuple[str, Document]]:
-        """Return the objects that have or provide a name, each with the kind that it provides."""
+        """Return (kind, object) for each object that is called `name` or creates something with that name."""
         return [
             (kind, it)
             for kind, scope, it in self._by_name.get(name, ())
@@ -131,7 +131,7 @@ class ObjectIndex:
         ]
 
     def find(self, reference: Reference) -> list[Document]:
-        """Return the objects that a reference may mean. For an MCP server, include what runs behind it."""
+        """Return the objects that a reference may mean. For an MCP server, include its workloads."""
         named = self.find_named(reference.namespace, reference.name)
         hint = reference.hint
         found = [
@@ -159,7 +159,7 @@ class ObjectIndex:
 
 
 def find_chart_settings(index: ObjectIndex, checkout: Checkout) -> Iterator[Document]:
-    """Yield whatever installs kagent's chart, its values files, and the bindings of its ServiceAccounts."""
+    """Yield the objects that install kagent's Helm chart, its values files and its role bindings."""
     for name in _CHART_ACCOUNTS:
         yield from index.find(Reference("serviceaccount", None, name))
     for document in index.documents:

@@ -82,7 +82,7 @@ class CommittedLock:
 
     @property
     def facts(self) -> FactLoader | None:
-        """A function that extracts what the review compares from this lock, or None if it is unreadable."""
+        """A function that returns the lock's properties to compare, or None if the lock is unreadable."""
         lock = self.lock
         if lock is None:
             return None
@@ -366,7 +366,7 @@ class SkillReader:
         return None
 
     def find_plugin(self, pair: PairRef, described: str | None) -> Package | None:
-        """Download the whole plugin package whose source the review shows as `described`."""
+        """Download a whole plugin package. `described` is its source, formatted as in the review."""
         plugins = (it for template in self._templates(pair, None) for it in template.plugins)
         sources = {it.source for it in plugins if describe_source(source_identity(it.source)) == described}
         return self._package(sources.pop(), from_source=True) if len(sources) == 1 else None

@@ -1,7 +1,7 @@
-"""Keep the problems that a repository already had from failing the review of a project without configuration.
+"""Keep existing errors from failing the review of a repository that has no `kagent-render.yaml`.
 
-Such a project cannot exclude its broken examples in `spec.sources`. An error therefore becomes a warning if
-both versions have it, and none of the files behind it has changed.
+Such a repository cannot exclude its broken examples in `spec.sources`. An error therefore becomes a warning
+if both versions have it, and none of the files involved has changed.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kagent_render.review.snapshot import BLOCKED, RootSnapshot
 def tolerate_old_errors(
     before: RootSnapshot, after: RootSnapshot, has_changed: Callable[[str], bool]
 ) -> tuple[RootSnapshot, RootSnapshot]:
-    """Return both versions with their unchanged errors as warnings. `has_changed` takes a repository path."""
+    """Turn unchanged errors into warnings in both versions. `has_changed` takes a repository path."""
     old, new = ({_identify(it) for it in side.diagnostics if it.is_error} for side in (before, after))
     touched = {
         _identify(error)
@@ -57,7 +57,7 @@ def _identify(error: Diagnostic) -> object:
 
 
 def _find_files(error: Diagnostic, side: RootSnapshot) -> Iterator[str]:
-    """Yield an error's file, the inputs of the builds that it stops, and the files that its object names."""
+    """Yield the files involved in an error: its own, the failed build's inputs, and referenced manifests."""
     if side.preparation is None or error.source is None:
         return
     paths, documents = {error.source.path}, side.preparation.documents

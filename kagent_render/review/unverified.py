@@ -1,8 +1,8 @@
 """Find edits whose effect on the cluster the renderer cannot compute, for the target `kagent/v1`.
 
-On that target the deployer evaluates Helm charts and Jsonnet itself, and kagent's controller runs the result
-without a lock. An edit to their inputs is therefore widening, unless the renderer is sure to get the same
-result as the deployer. All paths are relative to the repository.
+On that target Flux or Argo CD evaluates Helm charts and Jsonnet itself, and kagent's controller runs the
+result without a lock. An edit to those files therefore counts as widening access, unless the renderer is sure
+to build the same result. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class _Version:
             return self.skipped.get(path)
 
     def without_prompts(self, path: str) -> bytes | str | None:
-        """Return a template's `content` without the lines of its prompts that are plain text."""
+        """Return a Helm template's content without the plain-text lines of its prompts."""
         content = self.content(path)
         return _PROMPT.sub(_remove_text, content) if isinstance(content, bytes) else content
 
@@ -188,7 +188,7 @@ class UnverifiedEdits:
     def _find_jsonnet_inputs(self, directories: Iterable[str]) -> set[str]:
         """Return the Jsonnet files in some directories, and every file that they may import.
 
-        Only the deployer knows the library path, so an import stands for all files with that base name.
+        Only Argo CD knows the library path, so an import is assumed to match all files with that base name.
         """
         pending = [
             path

@@ -1,7 +1,8 @@
-"""List the facts of a kagent 0.x agent that its lock does not record, and compare them with 1.0's.
+"""List the properties of a kagent 0.x agent that the review compares but its lock does not record.
 
-Every field of the agent, and of the objects that it uses, becomes a fact. A field that no rule here names is
-a `setting`, so that any change to it is widening.
+Every field of the agent, and of the objects that it uses, becomes a `Fact`. A field without a specific rule
+gets the category `setting`, in which any change counts as widening access. This module also lets a 0.x agent
+be compared with its 1.0 version.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _MODELED_FIELDS: Final = (
     *("skills.refs", "skills.gitRefs", "skills.s3Refs"),
     *("deployment.image", "deployment.cmd", "deployment.args", "deployment.env", "deployment.volumes"),
 )
-"""The fields that have facts of their own, here or in the lock."""
+"""The fields that are compared separately, in this module or through the lock."""
 
 _TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
 _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
@@ -71,7 +72,7 @@ _SERVER_KIND: Final = re.compile(r"\b(?:RemoteMCPServer|MCPServer|Service) (?:[\
 
 
 def v0_facts(agent: V0Agent) -> Iterator[Fact]:
-    """Yield the facts of an agent and of the agents that it calls. `lock_facts` yields the others."""
+    """Yield the properties of an agent and the agents that it calls, except those in `lock_facts`."""
     for member in agent.members:
         if member.document is not None:
             yield from _spec_facts(member, member.document)
@@ -129,7 +130,7 @@ def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
 
 
 def _variable_facts(path: str, document: Document, parent: str = "") -> Iterator[Fact]:
-    """Yield the Flux variables with unknown values, which all appear as `${...}` in the other facts."""
+    """Yield the Flux variables with unknown values. Other properties show them all as `${...}`."""
     for it in check_variables(document):
         yield Fact(
             topics.UNDEPLOYED,
@@ -176,7 +177,7 @@ def _value_fact(
 
 
 def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
-    """Return whether each MCP tool needs approval, by `Use.label` and tool. None stands for all tools."""
+    """Return whether each MCP tool needs approval, by (server label, tool). A None tool means all tools."""
     grants = [
         (use.label, get_list(server, "toolNames"), get_list(server, "requireApproval"))
         for use in member.uses
@@ -253,7 +254,7 @@ def read_model(document: Document) -> tuple[Mapping[str, Any], str, str]:
 
 
 def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fact], Sequence[Fact]]:
-    """Remove the differences in spelling between an agent on kagent 0.x and the same agent on 1.0.
+    """Remove differences that are only in notation between an agent on kagent 0.x and its 1.0 version.
 
     The facts are unchanged unless `old` is from 0.x and `new` is not. Allowed hosts are left out, because a
     0.x agent could connect to any host.

@@ -1,4 +1,4 @@
-"""Build entry points, to obtain the objects that the deployer would apply."""
+"""Run a project's kustomize and Helm builds, to obtain the objects that Flux or Argo CD would apply."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from kagent_render.sources.substitution import (
 
 @dataclass
 class _Result:
-    """What the build of one candidate has found so far. See `EntryPoint` for the attributes."""
+    """The results so far of one build. See `EntryPoint` for the attributes."""
 
     label: str
     inputs: set[str]
@@ -52,7 +52,7 @@ class _Result:
 
 
 class Builder:
-    """Builds entry points, including any deployers that they deploy, and collects the results.
+    """Builds entry points, and any Flux or Argo CD objects that they deploy, and collects the results.
 
     `is_relevant` returns whether a kustomization includes objects that the caller needs. `consumed`
     collects the repository paths of the manifests, patches and templates that the builds have used.
@@ -77,7 +77,7 @@ class Builder:
         return any(map(self._is_relevant, plans)) or any("${" in it.path for it in plans[1:])
 
     def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
-        """Build a candidate and the deployers that it deploys.
+        """Build `candidate`, and then any Flux Kustomizations and Argo CD Applications that it deploys.
 
         `peers` are other candidates in which to look for the ConfigMaps that hold Flux variables. If `listed`
         is true, a failure to build `candidate` is an error even if it includes no agents.
@@ -193,7 +193,7 @@ class Builder:
     def _read_objects(
         self, candidate: Candidate, variables: Variables | None, result: _Result
     ) -> list[Document]:
-        """Return a candidate's input objects and deployers. kustomize runs unless it only joins files."""
+        """Return the relevant objects of a build. kustomize is skipped if it would only concatenate files."""
         plan, documents = candidate.plan, []
         written = [it for path in sorted(plan.resources) for it in self._read_file(path)]
         if variables == Variables():
@@ -238,7 +238,7 @@ class Builder:
     def _index_sources(
         self, plan: BuildPlan, written: Sequence[Document]
     ) -> defaultdict[tuple[str, str | None, object], list[str]]:
-        """Map a kind, a namespace or `*`, and a name to the files that define or generate such an object."""
+        """Map (kind, namespace or `*`, name) to the files that define or generate that object."""
         sources: defaultdict[tuple[str, str | None, object], list[str]] = defaultdict(list)
         for it in written:
             for namespace in (it.ref.namespace, "*"):
@@ -252,7 +252,7 @@ class Builder:
     def _parse(
         self, text: str, candidate: Candidate, variables: Variables | None, result: _Result
     ) -> list[Document]:
-        """Substitute Flux's variables in a built object, and parse it if it is an input or a deployer."""
+        """Substitute Flux variables in a built object, and parse it if the renderer needs its kind."""
         path, documents = self._checkout.to_project(candidate.path), None
         if variables and "$" in text and any(map(variables.applies_to, before := parse_built(text, path))):
             text = variables.substitute(text)
@@ -269,7 +269,7 @@ class Builder:
     def _check_substituted(
         self, documents: Sequence[Document], candidate: Candidate, variables: Variables
     ) -> None:
-        """Warn about unknown variables that affect agents although no agent uses the object that has them."""
+        """Warn about unresolved Flux variables that could fail the whole build or hide an agent."""
         position = self._finder.position(candidate)
         for it in documents:
             title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
@@ -288,7 +288,7 @@ class Builder:
                     )
 
     def _check_sources(self, variables: Variables, text: str, path: str) -> None:
-        """Warn if the variables in an object may get other values in the cluster."""
+        """Warn if a ConfigMap or Secret outside the repository may override an object's Flux variables."""
         for name in sorted(list_variables(text)):
             fallback = None if name in variables.values else next(iter(variables.optional), None)
             if source := variables.overridable.get(name, fallback):
@@ -307,10 +307,11 @@ class Builder:
     def _find_variables(
         self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], wanted: tuple[str, str]
     ) -> tuple[Document | None, bool]:
-        """Find the object of a `substituteFrom` entry, say if it is deployed, and add its files to `inputs`.
+        """Return the ConfigMap or Secret that a `substituteFrom` entry names, and whether it is deployed.
 
-        An object that is deployed along with the Kustomization is preferred, then one that any deployer
-        applies, and then any copy. Among equals the closest file wins, because each cluster has its own.
+        The first choice is a copy deployed along with the Kustomization, then any deployed copy, then any
+        copy at all. Ties go to the nearest file, because each cluster may have its own. Its files are added
+        to `inputs`.
         """
         namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
 
@@ -392,6 +393,6 @@ def _expose_unresolved(document: Document) -> Document:
 
 
 def as_skipped(error: Diagnostic, severity: Severity = Severity.WARNING) -> Diagnostic:
-    """Convert the error of a build that defines no agents into a diagnostic that does not stop the render."""
+    """Downgrade the error of a build that has no agents, so that it does not stop the render."""
     message = f"skipped manifests that cannot be built: {error.message}"
     return replace(error, reason=Reason.SOURCE_SKIPPED, severity=severity, message=message)

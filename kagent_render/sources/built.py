@@ -84,7 +84,7 @@ class SourceTrace(BuildOrigin):
         )
 
     def position(self, field: FieldPath) -> SourcePosition:
-        """Return the position of the patch that sets a field, or else that of the field in the source."""
+        """Return the position of the patch that sets a field, or else its position in the source file."""
         written = get_field(self.source.value, *field) if self.source else None
         value = get_field(self.built.value, *field)
         # A patch to one part of a mapping does not make the patch the source of the whole mapping.
@@ -159,7 +159,7 @@ def _inline_patches(value: object) -> Iterator[tuple[FieldPath, str]]:
 
 
 def may_be_source(written: Document, built: Document) -> bool:
-    """Return whether `built` could be `written` after a prefix, suffix or variable was put into its name."""
+    """Return whether `built` could be the object `written`, renamed by a prefix, suffix or variable."""
     name = (written.ref.name or "").partition("${")[0]
     return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
 

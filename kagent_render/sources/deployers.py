@@ -65,7 +65,7 @@ _IMAGE: Final = re.compile(
 
 @dataclass(frozen=True, eq=False)
 class Deployer:
-    """A Flux Kustomization, or one source of an Argo CD Application.
+    """A Flux Kustomization, or one source of an Argo CD Application. The code calls both a deployer.
 
     Attributes:
         kind: "flux" or "argocd".
@@ -88,13 +88,13 @@ class Deployer:
 
     @property
     def origin(self) -> str:
-        """An opaque string that identifies the repository and branch, as far as the deployer names them."""
+        """An opaque string that identifies the repository and branch that the deployer reads, if known."""
         source = sorted(as_mapping(self.options.get("sourceRef")).items())
         return repr([source, self.options.get("repoURL"), self.options.get("targetRevision")])
 
     @property
     def edits(self) -> dict[str, Any]:
-        """The fields that the deployer sets in the kustomization, or adds to."""
+        """The kustomization fields that Flux or Argo CD sets or extends before it builds."""
         if self.kind == "flux":
             edits = {name: self.options.get(name) for name in (*_SHARED_EDITS, "buildMetadata")}
             edits["namespace"] = self.options.get("targetNamespace")
@@ -141,7 +141,7 @@ def _parse_image(text: str) -> dict[str, str]:
 
 
 def find_deployers(document: Document) -> list[Deployer]:
-    """Return the deployers that an object defines. Applications that use our own plugin are left out."""
+    """Return the Flux or Argo CD builds that an object defines, except those that use kagent-render."""
     kind = document.ref.group, document.ref.kind
     if kind == ("kustomize.toolkit.fluxcd.io", "Kustomization"):
         return [Deployer("flux", document, ("spec",))] if "spec" in document.value else []
@@ -160,7 +160,7 @@ def find_deployers(document: Document) -> list[Deployer]:
 
 
 def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
-    """Plan the build that Flux or Argo CD would run. `is_ignored` selects the files that it never sees."""
+    """Plan the build that Flux or Argo CD would run. `is_ignored` returns True for files to leave out."""
     checkout, directory = planner.checkout, deployer.directory
     if directory is None:
         error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")
@@ -200,7 +200,7 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
 
 
 def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
-    """Yield an equivalent kustomization for each deployer in these files.
+    """Yield an equivalent kustomization for each Flux or Argo CD object in these files.
 
     The kustomization has the path of the deployer's file, and its resources are relative to that file.
     """
@@ -248,7 +248,7 @@ def _merge_images(existing: object, added: object) -> list[Any]:
 
 
 def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths: Iterable[str]) -> list[str]:
-    """List what a deployer applies from `paths`, the files of a directory that has no kustomization.
+    """List what Flux or Argo CD applies from `paths`, the files of a directory without a kustomization.
 
     The results are relative to the directory.
     """
@@ -297,7 +297,7 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
 
 
 def _may_target_agents(rule: object) -> bool:
-    """Return whether a rule of Flux's drift detection may keep an edit to an agent from being applied."""
+    """Return whether an ignore rule in Flux's drift detection may apply to objects that agents use."""
     kind = str(get_field(rule, "target", "kind") or "")
     return (
         not kind.isalnum() or "Agent" in kind or any(kind == it for _, it in PRIMARY_KINDS | SUPPORTING_KINDS)
@@ -307,7 +307,7 @@ def _may_target_agents(rule: object) -> bool:
 def _check_overridden_files(
     checkout: Checkout, deployer: Deployer, plan: BuildPlan, is_ignored: Callable[[str], bool]
 ) -> Iterator[Diagnostic]:
-    """Report files through which Argo CD overrides an Application, and inputs that Flux does not receive."""
+    """Report files that override an Argo CD Application's settings, and needed files that Flux ignores."""
     names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
     for name in names if deployer.kind == "argocd" else ():
         if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
@@ -336,7 +336,7 @@ def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan)
 
 
 def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> Callable[[str], bool]:
-    """Return a test for the files that Flux removes before it builds.
+    """Return a function that tells whether Flux removes a file before it builds.
 
     `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
     """

@@ -100,7 +100,7 @@ def discover_sources(
     *,
     checkout: Checkout | None = None,
 ) -> Sources:
-    """Build a project's entry points, and read the manifests that none of them reaches.
+    """Run a project's kustomize and Helm builds, and read the manifests that no build includes.
 
     Args:
         reader: The files of the project.
@@ -147,14 +147,14 @@ def discover_sources(
 class Services:
     """The Kubernetes Services in a project's files, which kagent 0.x agents can use as MCP servers.
 
-    They are read as they are written, and only when one is needed.
+    They are read on demand from their source files, without overlays applied.
     """
 
     def __init__(self, reader: Reader, checkout: Checkout, entrypoints: Iterable[EntryPoint]) -> None:
         self._reader, self._checkout, self._entrypoints = reader, checkout, list(entrypoints)
 
     def find(self, name: str, namespace: str | None) -> Document | None:
-        """Return a Service. One without a namespace is taken to be in `namespace`."""
+        """Return a Service by name. A Service without a namespace is assumed to be in `namespace`."""
         named = [it for it in self._documents if it.ref.name == name]
         found = next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
         return found and with_default_namespace(found, namespace)

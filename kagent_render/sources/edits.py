@@ -1,4 +1,4 @@
-"""Preview and write changes to the user's own files, either all of them or none."""
+"""Preview changes to the user's own files, and write them so that either all or none take effect."""
 
 from __future__ import annotations
 

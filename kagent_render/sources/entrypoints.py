@@ -30,7 +30,7 @@ _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 
 @dataclass(frozen=True, eq=False)
 class Candidate:
-    """A possible entry point. `path` is the file that defines it."""
+    """A kustomization or a Flux or Argo CD object that might be built. `path` is the file that defines it."""
 
     path: str
     plan: BuildPlan
@@ -40,7 +40,7 @@ class Candidate:
     def identity(self) -> tuple[str, str | None, str]:
         """The defining file, the deployer's name if any, and the path of the kustomization to build.
 
-        This key matches a deployer as it is written with the same deployer in its parent's build output.
+        The key is the same whether the deployer was read from its file or from its parent's build output.
         """
         return self.path, self.deployer.document.ref.name if self.deployer else None, self.plan.path
 
@@ -64,7 +64,7 @@ class Finder:
         self._deployers: dict[str, list[Candidate]] = {}
 
     def parse(self, path: str) -> ParsedFile:
-        """Return the objects in a file, as they are written."""
+        """Return the objects in a file, without overlays applied."""
         if path not in self._parsed:
             self._parsed[path] = parse_file(self.checkout.to_project(path), self.checkout.peek(path))
         return self._parsed[path]
@@ -95,7 +95,7 @@ class Finder:
         return any(self.has_agents(it.plan) for it in self.descend(Candidate(plan.path, plan)))
 
     def candidates(self, path: str) -> list[Candidate]:
-        """Return the kustomization or the deployers that a file defines."""
+        """Return the kustomization, or the Flux and Argo CD objects, that a file defines."""
         if is_kustomization(path) and not any(map(find_deployers, self.checkout.documents(path))):
             return [Candidate(path, self._planner.plan(path))]
         if path not in self._deployers:
@@ -117,9 +117,10 @@ class Finder:
         ]
 
     def ignore_rules(self, deployer: Deployer) -> Callable[[str], bool]:
-        """Return a test for the paths that a deployer does not receive from its source.
+        """Return a function that tells whether Flux's ignore rules exclude a path from `deployer`.
 
-        If each cluster has its own copy of the GitRepository, a path counts only if all of them ignore it.
+        If each cluster has its own copy of the GitRepository, a path is excluded only if every copy ignores
+        it.
         """
         if deployer.kind != "flux":
             return lambda _: False
@@ -135,12 +136,12 @@ class Finder:
         return self._ignore_rules[name]
 
     def children(self, candidate: Candidate) -> list[Candidate]:
-        """Return the deployers that a candidate deploys, as they are written."""
+        """Return the Flux and Argo CD objects that `candidate` deploys, read from their source files."""
         found = (it for path in sorted(candidate.plan.resources) for it in self.candidates(path))
         return [it for it in found if it.deployer and not self.is_foreign(it)]
 
     def descend(self, candidate: Candidate) -> list[Candidate]:
-        """Return a candidate and all deployers that it deploys, directly or indirectly."""
+        """Return `candidate` and all Flux and Argo CD objects that it deploys, directly or indirectly."""
         found, pending = {candidate: None}, [candidate]
         while pending:
             new = [it for it in self.children(pending.pop()) if it not in found]
@@ -149,7 +150,7 @@ class Finder:
         return list(found)
 
     def reach(self, candidate: Candidate) -> set[str]:
-        """Return the files that a candidate and the deployers below it read."""
+        """Return the files read by `candidate` and by the Flux and Argo CD objects that it deploys."""
         return {path for it in self.descend(candidate) for path in it.plan.inputs}
 
     def find_missing_paths(
@@ -173,12 +174,12 @@ class Finder:
                 yield it, self.report_empty_path(it), directory
 
     def report_empty_path(self, candidate: Candidate) -> Diagnostic:
-        """Create the error for a deployer whose path has no manifests."""
+        """Create the error for a Flux or Argo CD object whose `path` has no manifests."""
         message, hint = "there are no manifests at this path", "use a path from the top of the repository"
         return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """Return the candidates that no other one includes, starting with those that involve a deployer."""
+        """Return the candidates that no other includes, starting with those that involve Flux or Argo CD."""
         reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
 
         def includes(outer: Candidate, inner: Candidate) -> bool:
@@ -223,12 +224,12 @@ class Finder:
 
     @cached_property
     def all_candidates(self) -> list[Candidate]:
-        """The kustomizations and deployers of the whole repository."""
+        """All kustomizations, Flux Kustomizations and Argo CD Applications in the repository."""
         return [it for path in self.build_files for it in self.candidates(path)]
 
     @cached_property
     def tops(self) -> list[Candidate]:
-        """The candidates of the whole repository that no other one includes."""
+        """The top-level builds in the repository: those that no other build includes."""
         return self.outermost(self.all_candidates)
 
     @cached_property
@@ -239,7 +240,7 @@ class Finder:
         ]
 
     def search(self, word: str) -> Iterator[Document]:
-        """Yield the objects in all manifests of the repository that contain a word."""
+        """Yield the objects from each manifest file in the repository whose text contains a given word."""
         for path in self.manifests:
             if word.encode() in self.checkout.peek(path):
                 yield from self.checkout.documents(path)

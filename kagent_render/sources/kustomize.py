@@ -63,7 +63,7 @@ class BuildPlan:
         generated: The names in `configMapGenerator` and `secretGenerator`.
         file_secrets: The names of the generated Secrets that take their data from files.
         secret_files: Maps each of those files to whether it is an env file.
-        transforms: False if no kustomization in the tree does more than list resources.
+        transforms: False if every kustomization in the tree only lists resources.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
         missing_paths: Maps each error about a missing resource or unreadable kustomization to that path,
@@ -105,7 +105,7 @@ class Planner:
 
     Attributes:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
-        has_agents: Whether a plan leads to an agent, so that it must not be left out if it is broken.
+        has_agents: Whether a plan includes an agent. Such a plan is never skipped, even if it has errors.
     """
 
     checkout: Checkout
@@ -125,7 +125,8 @@ class Planner:
     ) -> BuildPlan:
         """Plan the build of a kustomization after `edit` has changed it, as Flux and Argo CD do.
 
-        `edit` receives the fields with lower-case names. `editor` is the object that asks for the change.
+        `edit` receives the fields with lower-case names. `editor` is the Flux or Argo CD object that makes
+        the change.
         """
         plan = BuildPlan(path, inputs={path})
         written = self._read(plan) if self.checkout.exists(path) else None
@@ -214,7 +215,7 @@ class _Scanner:
         self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
 
     def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> bool:
-        """Check one entry of a field, and return whether kustomize should see it."""
+        """Check one entry of a kustomization field, and return whether to pass it on to kustomize."""
         if entry is None:
             return False
         if key in _INCLUDE_FIELDS:
@@ -320,7 +321,7 @@ class _Scanner:
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
-        """Keep the unchecked content of a file from replacing the checked copy of a kustomization."""
+        """Reject a kustomization that is used as a data file. It would overwrite our validated copy."""
         if is_kustomization(path):
             self._reject(at, "a kustomization file cannot be used in this field", "rename the file")
 
@@ -403,7 +404,8 @@ def _parse(data: bytes) -> list[Any]:
 def _parse_inline(entry: object) -> list[Any]:
     """Parse an entry that holds objects as YAML text. Return nothing if the entry must be a path.
 
-    kustomize uses text that it cannot parse as a path, so the text must also be harmless as a path.
+    If kustomize cannot parse the text, it treats it as a path. The text must therefore also be harmless as a
+    path.
     """
     if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
         return []
@@ -419,7 +421,7 @@ def _normalize_inline(entry: object) -> object:
 
 
 class KustomizeBuild:
-    """Runs kustomize on the files of a plan. `position` is the place that asks for the build.
+    """Runs kustomize on the files of a plan. `position` is where errors are reported.
 
     Raises:
         BuildError: The plan has errors, or kustomize is missing or fails.
@@ -437,7 +439,7 @@ class KustomizeBuild:
 
     @cached_property
     def texts(self) -> list[str]:
-        """The YAML of each object. It is empty for an unrelated object that holds the value of a Secret."""
+        """The YAML of each object, or "" for an unrelated object that contains a Secret's value."""
         return self._cache(self._files, self._run_checked)
 
     @cached_property
@@ -481,7 +483,7 @@ class KustomizeBuild:
         return run_builder("kustomize", self._arguments, files, self._position, self._explain)
 
     def _run_checked(self) -> list[str]:
-        """Build, and reject the result if the value of a Secret has reached an object that is compiled."""
+        """Run kustomize, and fail if a Secret's value was copied into an object that is compiled."""
         texts, plan = self._run(self._files), self._plan
         rewritten = {path: list(map(blank_value, it)) for path, it in plan.rewritten.items()}
         files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
@@ -554,7 +556,7 @@ def check_images(
 
 
 def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
-    """Read a file for kustomize. An unrelated resource that is invalid or encrypted is made empty."""
+    """Read a file for kustomize. If it is invalid or encrypted but unrelated to agents, return it empty."""
     data = checkout.read(path)
     if path not in plan.resources or mentions_compiled_version(data):
         return data

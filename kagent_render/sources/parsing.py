@@ -95,7 +95,7 @@ def _as_note(diagnostic: Diagnostic) -> Diagnostic:
 
 
 def _visible_text(data: bytes) -> bytes:
-    """Undo UTF-16, UTF-32 and YAML escapes well enough that they cannot hide a word from a search."""
+    """Roughly decode UTF-16, UTF-32 and YAML escapes, so that they cannot hide a word from a text search."""
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data += data.decode("utf-16", errors="replace").encode()  # keep the original, which may be UTF-32
     data = data.replace(b"\0", b"")
@@ -178,7 +178,7 @@ def describe_unreadable(
 
 
 def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
-    """Report invalid YAML: an error if it has a kagent or kube-agents API version, else a warning."""
+    """Report invalid YAML: as an error if it has a kagent or kube-agents API version, else as a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = re.search(rb"(?m)^(?! *#).*(?<!apiKey)Secret|kind: *Secret|stringData", data) is not None
     if b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8

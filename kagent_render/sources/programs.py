@@ -78,7 +78,7 @@ def run_builder(
         program: "kustomize" or "helm".
         arguments: The arguments after the subcommand.
         files: The content of the files to put into the directory `COPY`, by relative path.
-        position: The place in the repository that asks for this build.
+        position: The position of the manifest or setting that requires this build, for errors.
         explain: Converts the program's error output to a message that is safe to show, and its position.
 
     Raises:

@@ -1,7 +1,7 @@
-"""Keep the values of Secrets out of a build's result, however many steps have copied them.
+"""Keep Secret values out of a build's result, even if kustomize copied them into other objects.
 
-kustomize builds a second time with other values in every Secret. An object that comes out differently
-depends on a Secret's value.
+The build is run a second time with dummy values in every Secret. Any object that differs between the two
+results depends on a Secret's value.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _ASSIGNED_VALUE: Final = re.compile(r"=.*")
 
 
 def blank_secrets(text: str) -> str:
-    """Replace the value of each Secret in a YAML stream. The other documents keep their text."""
+    """Replace each Secret's values in a YAML stream with dummy values. Other documents are unchanged."""
     return "---\n".join(map(_blank_document, split_stream(text))) if _SECRET_KIND.search(text) else text
 
 
@@ -67,7 +67,7 @@ def blank_file(data: bytes, *, is_env: bool) -> bytes:
 
 
 def without_comments(text: str) -> str:
-    """Return a string that changes with any value in a YAML document, but not with its comments."""
+    """Return a comparison key for a YAML document that covers all its values but ignores comments."""
     try:
         return repr(list(yaml.parse(text, yaml.CSafeLoader)))
     except yaml.YAMLError:
@@ -75,6 +75,6 @@ def without_comments(text: str) -> str:
 
 
 def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
-    """Yield the index of each object in `real` that the build with other Secret values does not have."""
+    """Yield the index of each object in `real` that differs in `blanked`, the build with dummy Secrets."""
     known = {NAME_HASH.sub("", blank_secrets(it)) for it in blanked}
     return (index for index, it in enumerate(real) if NAME_HASH.sub("", blank_secrets(it)) not in known)

@@ -167,7 +167,7 @@ def list_variables(text: str) -> set[str]:
 
 
 def mark_emptied(before: Any, after: Any) -> Any:
-    """Return `after` with a marker in each field that a substitution has turned from a string into null."""
+    """Return `after` with an error marker in each field that substitution changed from a string to null."""
     if isinstance(after, dict):
         return {key: mark_emptied(get_field(before, key), it) for key, it in after.items()}
     if isinstance(after, list):
@@ -186,7 +186,7 @@ def _mark(problem: str) -> str:
 
 
 def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldPath = ()) -> Any:
-    """Return `value` with `${...}` in place of each marker. Add each marker's field and error to `found`."""
+    """Replace each error marker in `value` with `${...}`, and add its field and message to `found`."""
     if isinstance(value, str):
         found.extend((path, problem) for problem in read_markers(value))
         return _MARKER.sub("${...}", value)
@@ -199,5 +199,5 @@ def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldP
 
 
 def read_markers(text: str) -> Iterator[str]:
-    """Yield the error message of each marker in a text."""
+    """Yield the error message of each unresolved-variable marker in a text."""
     return (bytes.fromhex(digits).decode(errors="replace") for digits in _MARKER.findall(text))

@@ -36,7 +36,7 @@ _COMMIT: Final = re.compile(r"[0-9a-fA-F]{40}|[0-9a-fA-F]{64}")
 _REF_COMMENT: Final = re.compile(r"\s#\s*(?:(?:branch|tag|ref|frozen)[:=\s]\s*)?([\w.+/@-]+)\s*(?:\s#.*)?$")
 """Matches the comments `# main`, `# tag: v1.2` and `# main # any remark`."""
 _BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
-"""What may stand between a key and its value: a colon, an anchor, a block indicator and a quote."""
+"""Matches the text between a key and its value: a colon, an anchor, a block indicator and a quote."""
 _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
 
 Rebuild = Callable[[Mapping[str, str]], Iterable[Document]]
@@ -103,7 +103,7 @@ class Pin:
     def tracks(self) -> Origin | None:
         """The image tag, Git ref or S3 key that this pin follows, or None if the manifest names none.
 
-        For Git, the `commit` of the result is the name of the branch or tag.
+        For Git, the result's `commit` field holds the branch or tag name instead of a commit ID.
         """
         if self.is_image:
             name = self.value.partition("@")[0]
@@ -119,7 +119,7 @@ class Pin:
 
     @property
     def names(self) -> set[str]:
-        """The names by which `upgrade NAME` selects this pin: its object, skills, image or repository."""
+        """The names that `upgrade NAME` accepts for this pin: its object, skills, image or repository."""
         ref = self.document.ref
         names = {ref.name, f"{ref.kind}/{ref.name}", f"{ref.namespace}/{ref.name}"} if ref.name else set()
         if "source" in self.field:

@@ -73,7 +73,7 @@ class UpgradeResult:
 def upgrade_projects(
     options: RunOptions, names: Collection[str], progress: Progress, *, dry_run: bool
 ) -> UpgradeResult:
-    """Move the pins of the projects at `options.path`, then vendor and render them.
+    """Update the pinned versions in the projects at `options.path`, then vendor and render the projects.
 
     If a pin cannot be resolved, or a project does not compile afterwards, the manifests are restored.
 
@@ -226,7 +226,8 @@ class _UpdateFinder:
     def _has_same_content(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
         """Return whether the skills of a Git pin are the same in another commit.
 
-        A skill in the project's own repository would otherwise never settle, as each upgrade is a commit.
+        Without this check, a skill in the project's own repository would always look outdated, because each
+        upgrade adds a commit.
         """
         if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
             return False

@@ -88,7 +88,7 @@ class _LimitedReader(io.BytesIO):
 
 
 class _TarHeaderReader(_LimitedReader):
-    """Rejects long runs of digits, which stall `tarfile` before Python 3.11.10 (CVE-2024-6232)."""
+    """Rejects headers with long runs of digits, which stall `tarfile` before 3.11.10 (CVE-2024-6232)."""
 
     def read(self, size: int | None = -1, /) -> bytes:
         data = super().read(size)

@@ -165,8 +165,8 @@ def _no_file(path: str) -> None:  # noqa: ARG001
 class FileTree:
     """Collects archive entries, raising ArchiveError if they conflict.
 
-    In an OCI image, a hard link can point to a file in an earlier layer. The `lower` callback returns that
-    file, given its path.
+    In an OCI image, a hard link can point to a file in an earlier layer. The `lower` callback takes the
+    link's target path and returns that earlier file.
     """
 
     def __init__(self, limits: SizeLimits, lower: Callable[[str], PackageFile | None] = _no_file) -> None:

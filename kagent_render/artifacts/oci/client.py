@@ -132,7 +132,7 @@ class RegistryClient:
         return token
 
     def _exchange_identity_token(self, challenge: Any, login: Login) -> object:
-        """Use the OAuth 2 flow of Docker's token specification, which oras lacks."""
+        """Exchange an identity token for a pull token. oras lacks this OAuth 2 flow of Docker's."""
         form = {
             "grant_type": "refresh_token",
             "refresh_token": login.secret,
@@ -206,7 +206,7 @@ class _GuardedAdapter(HTTPAdapter):
         super().__init__()
 
     def send(self, request: PreparedRequest, stream: bool = False, *_: Any, **options: Any) -> Response:
-        """Send one request. Only requests for tokens are not streamed."""
+        """Send one request. The response is streamed, unless it is an error or comes from a token server."""
         _check_url(self._endpoint, request.url or "", "redirects to")
         request.headers["Accept-Encoding"] = "identity"
         response = super().send(request, stream=True, timeout=self._timeout, proxies=options.get("proxies"))
@@ -238,8 +238,8 @@ class _GuardedAdapter(HTTPAdapter):
 def _tls_context(**environment: str) -> ssl.SSLContext:
     """Create a TLS context that trusts the system CAs and any CA files that environment variables name.
 
-    `environment` has those variables, and is also the key under which the context is cached. Include
-    variables that only OpenSSL reads, such as `SSL_CERT_FILE`, or changing them would have no effect.
+    The context is cached by `environment`, which holds those variables. It must also hold the ones that only
+    OpenSSL reads, such as `SSL_CERT_FILE`, so that changing one creates a new context.
     """
     context = create_tls_context()
     paths = ssl.get_default_verify_paths()
@@ -258,7 +258,7 @@ def _tls_context(**environment: str) -> ssl.SSLContext:
 
 @contextmanager
 def translate_errors(host: str) -> Iterator[None]:
-    """Convert the exceptions of requests and urllib3 to OciError, without their text, which quotes URLs."""
+    """Convert requests and urllib3 exceptions to OciError. Their text is dropped, as it quotes URLs."""
     try:
         yield
     except (TimeoutError, exceptions.Timeout, Urllib3Timeout):

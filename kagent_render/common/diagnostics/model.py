@@ -73,7 +73,7 @@ class PlatformAgentRef:
 
 
 class AgentNames:
-    """Names the agents of a project in messages. `pairs` are all the pairs that the reader could mean."""
+    """Formats agent names for messages. `pairs` lists all agents, so that ambiguous names can be detected."""
 
     def __init__(self, pairs: Iterable[PairRef] = ()) -> None:
         self._harnesses: dict[tuple[str, str], set[str]] = {}
@@ -81,7 +81,7 @@ class AgentNames:
             self._harnesses.setdefault((pair.namespace, pair.template), set()).add(pair.harness)
 
     def format(self, agent: PairRef | PlatformAgentRef) -> str:
-        """Return `namespace/name`, or `namespace/harness/name` if the template has another Harness too."""
+        """Return `namespace/name`, or `namespace/harness/name` if the template runs on several Harnesses."""
         if isinstance(agent, PlatformAgentRef):
             return str(agent)
         others = self._harnesses.get((agent.namespace, agent.template), set()) - {agent.harness}
@@ -125,7 +125,7 @@ class Diagnostic:
 
     @property
     def condition(self) -> Condition | None:
-        """The pair's status condition that this kind of problem affects, such as `ResolvedRefs`, or None."""
+        """The status condition that this kind of problem affects, such as `ResolvedRefs`, or None."""
         return self.reason.condition
 
     @property

@@ -83,7 +83,7 @@ def unknown_field_hint(key: str, known: Collection[str]) -> str:
 def find_first_differing_line(expected: bytes, actual: bytes) -> int:
     """Return the 1-based number of the first line that differs, or 1 if the inputs are equal.
 
-    They are equal if a concurrent `render` updated the file after it was found to be out of date.
+    The inputs can be equal if a concurrent `render` updated the file after it was found to be out of date.
     """
     lines = zip_longest(expected.splitlines(keepends=True), actual.splitlines(keepends=True))
     return next((number for number, (left, right) in enumerate(lines, 1) if left != right), 1)

@@ -32,12 +32,12 @@ class Locator(Protocol):
 
 
 class BuildOrigin(ABC):
-    """The locator of an object that kustomize or Helm built, whose fields may come from several files.
+    """Locates the fields of an object that kustomize or Helm built. They may come from several files.
 
     Attributes:
         entrypoint: The label of the entry point that built the object.
         unresolved: The fields that contain a Flux variable with an unknown value, each with a message.
-        hashed_secrets: The fields that name a generated Secret whose name has a hash of its files.
+        hashed_secrets: The fields that name a generated Secret whose name includes a hash of its files.
     """
 
     entrypoint: str | None
@@ -189,7 +189,7 @@ class TranslatedDocument(Document):
 
 
 def translate_fields(document: Document, translate: Callable[[FieldPath], FieldPath]) -> TranslatedDocument:
-    """Return a view of `document` that passes field paths through `translate`, unless it is one already."""
+    """Wrap `document` in a `TranslatedDocument` that uses `translate`, unless it is already wrapped."""
     if isinstance(document, TranslatedDocument):
         return document
     return TranslatedDocument(

@@ -287,8 +287,8 @@ class Composer:
 def text_with_lone_tags(text: str) -> str:
     """Return the YAML source `text` if it may use `!` alone as a tag, as in `key: ! 123`, or else "".
 
-    The parser does not report that tag, so `scalar_value` must look for it in the source. Pass it this
-    function's result, so that it skips the search in files that cannot contain the tag.
+    The parser does not report that tag, so `scalar_value` must look for it in the source. Pass this
+    function's result to `scalar_value`, which then skips the search if the file cannot contain the tag.
     """
     return text if "!" in text and _LONE_TAG.search(text) else ""
 

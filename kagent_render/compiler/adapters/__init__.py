@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
     """Return the adapter for a Harness variant, importing it on first use.
 
-    With `stock`, return the adapter for the runtime that kagent's controller starts.
+    If `stock` is true, return the adapter for the runtime image that ships with kagent.
     """
     if stock:
         from kagent_render.compiler.adapters.stock import ADAPTERS

@@ -36,11 +36,11 @@ INVOKE_TIMEOUT = 3600
 """The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
 
 INVOKE_PREFIX = "http://127.0.0.1:8082/mcp/"
-"""The start of every MCP URL that stands for a Dedicated agent. The agent's binding path follows."""
+"""The start of the MCP URL for calling a Dedicated agent. That agent's binding path is appended."""
 
 
 _SAFE_DOCUMENT_LENGTH = 32_000
-"""A length, in characters, at which a JSON document fits in an environment variable on every target."""
+"""A JSON document of up to this many characters fits in an environment variable on every target."""
 
 
 @value_class
@@ -91,7 +91,7 @@ class Adapter(Protocol):
     KEY_HEADERS: KeyHeaders
 
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Build a boundary's configuration for the runtime that `record` describes."""
+        """Build a sandbox's configuration for the runtime that `record` describes."""
         ...
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
@@ -183,7 +183,7 @@ def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]
 
 
 def largest_field(bundle: Bundle) -> Provenance:
-    """Return the source field that contributes the most bytes to a boundary's configuration."""
+    """Return the manifest field that contributes the most bytes to a sandbox's configuration."""
     texts = [text for member in bundle.agent.members() for text in agent_strings(member)]
     texts += (text for provider in bundle.providers for text in _model_headers(provider.model))
     return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]

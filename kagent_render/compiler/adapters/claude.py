@@ -100,7 +100,7 @@ def adapt(
     policy: Policy,
     record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
-    """Build a boundary's configuration, and report the model settings that Claude Code cannot apply."""
+    """Build a sandbox's configuration, and report the model settings that Claude Code cannot apply."""
     return build_output(
         bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
     )

@@ -78,7 +78,7 @@ def adapt(
     policy: Policy,
     record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
-    """Build a boundary's configuration, and report the model settings that Codex cannot apply."""
+    """Build a sandbox's configuration, and report the model settings that Codex cannot apply."""
     return build_output(
         bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)
     )

@@ -73,7 +73,7 @@ def adapt(
     policy: Policy,
     record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
-    """Build the AgentConfig and agent card for a boundary."""
+    """Build the AgentConfig and agent card for one sandbox."""
     return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
 
 
@@ -108,7 +108,7 @@ def build_output(
 
 
 def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:
-    """Return the environment variables of all models in a boundary, starting with the top agent's."""
+    """Return the environment variables of all models in a sandbox, starting with the top agent's model."""
     models = [(member.optional_provider, member.model_choice) for member in bundle.agent.members()]
     models += [(model.provider, model.provenance) for model in bundle.harness_models]
     return tuple(

@@ -49,7 +49,7 @@ class StockAdapter:
         self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
 
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Return a boundary's environment variables, built-in tools and diagnostics.
+        """Return a sandbox's environment variables, built-in tools and diagnostics.
 
         The result also has a runtime configuration. It is never deployed, as the controller writes its own.
         """
@@ -217,7 +217,7 @@ def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diag
 
 
 def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[Diagnostic]:
-    """Report an origin for which only some of the models and MCP servers forward the caller's token."""
+    """Report a server address to which some models or MCP servers forward the caller's token, but not all."""
     clients = [
         *((origin, provider.model) for provider in bundle.providers for origin in provider.origins),
         *((tool.server.origin, tool.server.server) for tool in tools),

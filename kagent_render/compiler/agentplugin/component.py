@@ -42,7 +42,7 @@ else
 fi
 ls -A "$1" | read -r first
 """
-"""Copies `/files`, or else everything but the system directories, to `$1`. It fails if nothing is copied."""
+"""A script that copies `/files` to `$1`, or else all non-system directories. Fails if nothing is copied."""
 
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
@@ -120,7 +120,7 @@ def _escape_regex(name: str) -> str:
 
 
 def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
-    """Build a patch that sets the generated keys of the ConfigMap `<agent>-config` and keeps its others."""
+    """Build a patch that sets the generated keys of the ConfigMap `<agent>-config` and keeps other keys."""
     annotations = flux_annotations(compiled.data.values())
     return {
         "apiVersion": "v1",

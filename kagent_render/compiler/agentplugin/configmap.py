@@ -40,7 +40,7 @@ _RELAY_URL: Final = "http://127.0.0.1:8765"
 """The address of the credential proxy in the agent's pod."""
 
 _SPECIALIST_MEMORY: Final = frozenset({"kube_agents_memory", "hindsight"})
-"""The `memory.provider` values that also work for an agent that is not tied to one user."""
+"""The `memory.provider` values that do not store memories per user, and so work for a shared agent."""
 
 _FRONT_DOOR_TOOLSETS: Final = (
     "hermes-cli",

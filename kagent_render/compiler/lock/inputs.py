@@ -32,9 +32,9 @@ _FINGERPRINT_ENCODER: Final = json.JSONEncoder(sort_keys=True, check_circular=Fa
 class CompiledPair:
     """A compiled pair, with one ActorTemplate per boundary unless the target is `kagent/v1`.
 
-    `resolved` maps each template's `key` to its resolved model, prompt, tools and skills.
-    `digests` has the spec digest of every object in the project.
-    `compile` runs the adapters. It is called on first use, which the render cache often avoids.
+    `resolved` maps each template's `key` to its resolved model, prompt, tools and skills. `digests` has the
+    spec digest of every object in the project. `compile` runs the adapters. It is called only when its result
+    is needed, so a hit in the render cache often skips it.
     """
 
     pair: PairRef
@@ -88,12 +88,12 @@ class CompiledPair:
 
     @property
     def boundaries(self) -> Boundaries:
-        """Each boundary's configuration and ActorTemplate, starting with the root's."""
+        """Each sandbox's configuration and ActorTemplate, starting with the root agent's sandbox."""
         return self._result[0]
 
     @property
     def diagnostics(self) -> list[Diagnostic]:
-        """The problems that compiling the boundaries found."""
+        """The problems that were found while compiling the sandboxes."""
         return self._result[1]
 
     @property

@@ -68,8 +68,8 @@ class LockedHarness:
 class LockedAgent:
     """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
 
-    `fields` holds a short digest of each top-level spec field. They do not cover the content of an inline
-    template, which the lock lists with the other templates.
+    `fields` holds a short digest of each top-level spec field. These digests do not cover the content of an
+    inline template, which the lock lists with the other templates.
     """
 
     api_version: str
@@ -171,9 +171,10 @@ class LockedArtifact:
 
 @value_class
 class LockedPin:
-    """The pinned tools that a binding selects from an MCP server, each as one line of JSON.
+    """The reviewed (pinned) definitions of the tools selected from an MCP server, each as a line of JSON.
 
-    `used_by` lists the binding paths of the agents with this selection. An actor requests it by `digest`.
+    `used_by` lists the binding paths of the agents with this selection. The runtime uses `digest` to download
+    the definitions.
     """
 
     server: str
@@ -214,7 +215,7 @@ class LockedCredential:
 
 @value_class
 class LockedEgress:
-    """The servers that a boundary may connect to, each as `scheme://host:port`.
+    """The servers that a sandbox may connect to, each as `scheme://host:port`.
 
     `rules` holds the matching rules for Substrate's egress gateway, as protobuf JSON. It is None for
     Substrate API versions that have no such rules.
@@ -264,7 +265,7 @@ class LockedBoundary:
 
 @value_class
 class Lock:
-    """A pair's prepared revision.
+    """The contents of one agent's lock file.
 
     `revision` is empty until `seal_lock` computes it. The tuples may be in any order, because they are
     sorted when the lock is written.

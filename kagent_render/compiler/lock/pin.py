@@ -1,4 +1,4 @@
-"""Build a pair's lock from its compiled form."""
+"""Build the lock of a compiled agent."""
 
 from __future__ import annotations
 
@@ -151,7 +151,7 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
 
 
 def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
-    """List the different selections of pinned tools, given as (binding path, server name, selection)."""
+    """Build a lock entry for each distinct set of pinned tools, from (binding path, server, pin) tuples."""
     users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
     for path, server, pin in selections:
         users[server, pin.lines].add(path)

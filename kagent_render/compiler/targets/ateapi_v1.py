@@ -144,7 +144,7 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # 
 
 
 def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:  # noqa: ARG001
-    """Build the object that carries an ActorTemplate message.
+    """Build the PreparedActorTemplate object whose `spec` is an ActorTemplate message.
 
     It needs no protection from pruning, because Substrate and kagent-apply keep their own copies.
     """
@@ -156,7 +156,7 @@ def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dic
 
 
 def hashed_spec(value: Mapping[str, Any]) -> Any:
-    """Return the message in an object, without its name and atespace."""
+    """Return the ActorTemplate message in an object, without its name and Substrate namespace (atespace)."""
     message = value.get("spec")
     return {key: message[key] for key in message if key != "metadata"} if isinstance(message, dict) else None
 

@@ -107,7 +107,7 @@ class SubstrateTarget(Target, Protocol):
         ...
 
     def build_object(self, name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
-        """Build the Kubernetes object that delivers an ActorTemplate, given its `hashed_spec`."""
+        """Build the Kubernetes object that contains an ActorTemplate, from the result of `hashed_spec`."""
         ...
 
     def hashed_spec(self, value: Mapping[str, Any]) -> Any:
@@ -153,7 +153,7 @@ class ActorTemplate:
 
 @value_class
 class BuiltManifest:
-    """The Kubernetes object that delivers an ActorTemplate."""
+    """The Kubernetes object that contains an ActorTemplate."""
 
     name: str
     spec_digest: str
@@ -305,7 +305,7 @@ def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Dia
 
 
 def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
-    """Reject an item of a command line that cannot be written to a manifest or passed to a process."""
+    """Explain why a command line argument cannot go into a manifest or to a process, or return None."""
     if setting in (Setting.COMMAND, Setting.ARGS) and _FORBIDDEN_CHARACTER.search(text):
         return SettingProblem(f"the {setting} contains a control character", "remove the character")
     return None

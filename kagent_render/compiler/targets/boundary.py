@@ -1,4 +1,4 @@
-"""Compile one boundary for a target by running its adapter and validating the result."""
+"""Compile one sandbox for a target by running its adapter and validating the result."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class CompiledBoundary:
 
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
-    """Return the Harness's command, else kagent-runtime's. For other runtimes, the default is empty."""
+    """Return the Harness's command. If unset, return kagent-runtime's, or () for any other runtime."""
     harness = bundle.harness
     if harness.command or STOCK_IMAGE.search(bundle.image):
         return harness.command
@@ -67,7 +67,7 @@ def container_command(bundle: Bundle) -> tuple[str, ...]:
 def compile_boundary(
     bundle: Bundle, record: CapabilityRecord, policy: Policy
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """Build a boundary's environment and check its capabilities, variables and credentials."""
+    """Build a sandbox's environment and check its capabilities, variables and credentials."""
     adapter, target = get_adapter(bundle.harness.variant, stock=bundle.stock), get_target(policy.target)
     output = adapter.adapt(bundle, policy, record)
     harness_env = harness_variables(bundle.harness)
@@ -178,7 +178,7 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Note sub-agents with an output schema. It is no mistake, because the template can also be a root."""
+    """Note that a sub-agent's output schema is ignored. The template may still use it as a top agent."""
     for member in bundle.agent.members():
         if member.path and member.template.output_schema is not None:
             yield member.provenance.document.diagnostic(
@@ -191,7 +191,7 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report approvals in a Dedicated agent, whose caller is its parent and not a person."""
+    """Report tool approvals in a Dedicated agent. Its caller is another agent, so nobody could approve."""
     for tool in all_tools(bundle.agent) if bundle.path else ():
         if isinstance(tool, McpTool) and tool.require_approval:
             yield tool.provenance.document.diagnostic(

@@ -1,1 +1,1 @@
-"""Match Harnesses with AgentTemplates, build each pair's agent tree, and split it into boundaries."""
+"""Match Harnesses with AgentTemplates, build each agent's tree of sub-agents, and split it into sandboxes."""

@@ -1,7 +1,8 @@
-"""Resolve kagent 0.x agents with the meaning that the 0.x controller gives them.
+"""Resolve the references of kagent 0.x agents in the same way as the 0.x controller.
 
-The cluster runs the manifests whatever the renderer says, so an agent fails only if it cannot be read. Any
-other problem is a warning, and the agent is still locked and reviewed. See `docs/reference/targets.md`.
+The cluster runs these manifests even if the renderer reports errors, so an agent fails only if it cannot be
+read. Any other problem is a warning, and the agent is still locked and reviewed. See
+`docs/reference/targets.md`.
 """
 
 from __future__ import annotations
@@ -115,7 +116,8 @@ class V0Agent:
     """A kagent 0.x agent and the agents that it calls, in depth-first order.
 
     These agents have no Harness, so `pair.harness` is the kind in lower case, such as `agent`. If several
-    manifests define an agent differently, it is followed by the place of each.
+    manifests define an agent differently, a suffix is added to `pair.harness` to say where each definition
+    comes from.
     """
 
     pair: PairRef
@@ -228,7 +230,7 @@ class _Resolver:
     def expand(
         self, agent: Document, path: str, name: str, seen: set[Document], diagnostics: list[Diagnostic]
     ) -> Iterator[Member]:
-        """Yield an agent and the agents that it calls. Only the top agent adds to `diagnostics`."""
+        """Yield an agent and the agents that it calls. `diagnostics` gets only the first agent's problems."""
         if agent in seen or any(_check_agent(agent)):
             yield Member(path, name, None)
             return
@@ -283,9 +285,10 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
 
 
 def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
-    """Return an agent's system prompt, and `uses` with the keys that the prompt includes.
+    """Return an agent's system prompt, and `uses` updated with the keys that the prompt includes.
 
-    Text from an object that is not in the repository is shown as the reference to it.
+    If included text comes from an object outside the repository, the prompt shows the object's name and key
+    instead.
     """
     text = get_field(agent.value, *v0.DECLARATIVE, "systemMessage") or ""
     sources: dict[str, str] = {}

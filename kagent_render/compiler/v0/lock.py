@@ -65,7 +65,7 @@ def _digest(value: Any) -> str:
 
 
 def _describe(document: Document) -> list[Any]:
-    """Return what decides an object's effect. kagent copies annotations to an agent's ServiceAccount."""
+    """Return the parts of an object to hash. Annotations count, as kagent copies them to ServiceAccounts."""
     variables = [it.message for it in check_variables(document)]
     return [document.value.get("spec"), get_field(document.value, "metadata", "annotations"), variables]
 
@@ -89,7 +89,7 @@ def _pin_member(member: Member) -> LockedTemplate:
 
 
 def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
-    """List the objects that the agents use. One that has no manifest is listed by name, without a digest."""
+    """List the objects that the agents use. An object without a manifest gets a name but no digest."""
     users: defaultdict[tuple[str, str, str, str, bool], dict[str, None]] = defaultdict(dict)
     for member in agent.members:
         for use in (it for it in member.uses if it.kind != "Secret"):

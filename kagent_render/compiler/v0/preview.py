@@ -38,7 +38,7 @@ _CHART_MODEL: Final = {
 def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inventory, list[Diagnostic]]:
     """Add an AgentTemplate for each Declarative agent, with Dedicated sub-agents as in kagent 0.x.
 
-    Return the new inventory, and a warning for each thing that a local run goes without.
+    Return the new inventory, and a warning for each feature that is unavailable in a local run.
     """
     runnable = {
         (it.pair.namespace, it.pair.template): it.members[0]

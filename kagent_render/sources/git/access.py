@@ -55,8 +55,9 @@ def read_user_settings() -> Settings:
 class Access:
     """The address, settings and credentials with which Git contacts one repository.
 
-    `chosen_by_user` means that `url` does not come from a repository. It can then be an SSH address, and its
-    server is trusted with credentials. So is the target of an `insteadOf` rule.
+    `chosen_by_user` means that the user gave `url`, so it does not come from a manifest. It can then be an
+    SSH address, and its server may receive credentials. The target of an `insteadOf` rule may receive them
+    too.
 
     Raises:
         GitFetchError: A repository may not use this URL.
@@ -91,7 +92,7 @@ class Access:
         return variables | {"GIT_CONFIG_COUNT": str(len(settings))}
 
     def log_in(self) -> bool:
-        """Look up the user's credentials after the server asked for some. Return False if it has them.
+        """Look up the user's credentials after the server asks. Return False if a retry would not help.
 
         Raises:
             GitFetchError: There are none, or it is unsafe to send them to this server.
@@ -147,7 +148,8 @@ class Access:
 def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | None]:
     """Apply the longest matching `insteadOf` rule. Return the new URL, the rule's origin and its login.
 
-    Git would keep the password of a rule for `https://git.example` in `https://git.example.attacker.net`.
+    The login is dropped if the rewritten URL has another host. Git itself would send the password for
+    `https://git.example` to `https://git.example.attacker.net`.
     """
     rules = [
         (prefix, key.removeprefix("url.").removesuffix(".insteadof"))
@@ -170,7 +172,7 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
 
 
 def _base_environment(inherited: tuple[str, ...]) -> dict[str, str]:
-    """Return the environment with prompts disabled, and only the `GIT_*` variables that have these prefixes.
+    """Return the environment with prompts disabled, keeping only `GIT_*` variables with these prefixes.
 
     Git sets variables such as `GIT_DIR` for hooks. They name a repository whose settings can run programs.
     """

@@ -96,7 +96,7 @@ class Clone:
     """A new bare repository in `directory`, into which `target` and its files are fetched.
 
     `target` is the full ID of a commit or annotated tag. All fetches together may use
-    `context.limits.archive` bytes of disk space. They raise GitFetchError on failure.
+    `context.limits.archive` bytes of disk space. The methods raise GitFetchError on failure.
     """
 
     def __init__(self, directory: Path, target: str, access: Access, context: FetchContext) -> None:

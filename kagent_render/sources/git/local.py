@@ -23,7 +23,7 @@ _KINDS: Final = {1: "commit", 2: "tree", 3: "blob", 4: "tag"}
 
 
 class Objects:
-    """The refs and objects of the repository that contains `path`. Raises RepositoryError without one."""
+    """The refs and objects of the repository containing `path`. Raises RepositoryError if there is none."""
 
     def __init__(self, path: Path) -> None:
         self._repository = open_repository(path)

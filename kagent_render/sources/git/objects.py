@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from kagent_render.sources.git.errors import ObjectError
 
 MAX_HISTORY_DEPTH: Final = 32
-"""Number of first-parent ancestors to search for a pair's last good revision."""
+"""Number of first-parent ancestors to search for an agent's last good revision."""
 
 MAX_BLOB_BYTES: Final = 8 << 20
 """Maximum file size. An `ate.dev/v1alpha1` ActorTemplate can contain 4 MiB of environment variables."""

@@ -23,7 +23,7 @@ from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, expand_
 
 _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
 _MAX_UPDATES: Final = 50
-"""Number of commits after which the clone is recreated, because each adds packs that slow down reading."""
+"""The clone is recreated after this many commits, because each fetch adds packs that slow down reading."""
 
 
 class RemoteRepository(LocalRepository):

@@ -16,7 +16,7 @@ def write_tree(git: GitRunner, base: str | None, changes: Mapping[str, bytes | N
     """Apply `changes` to the files of the commit `base`, and return the new tree's ID.
 
     `changes` maps each path to its new content, or to None to delete it. An entry that is in the way is
-    replaced. No ref changes, so an interrupted write is harmless.
+    replaced. No ref is updated, so an interrupted write is harmless.
 
     Raises:
         GitCommandError: An object cannot be read or written.
