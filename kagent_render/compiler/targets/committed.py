@@ -6,7 +6,7 @@ Substrate rejects a file that was written by hand. Errors never quote a value, w
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Annotated, Any, Self, TypeVar
 
@@ -110,21 +110,20 @@ def _parse(value: Mapping[str, Any], message: _Parsed) -> _Parsed:
     """
     with suppress(json_format.Error, TypeError, ValueError):  # parsing stops at the field reported below
         json_format.ParseDict(value, message)  # type: ignore[arg-type]
-    if (written := json_format.MessageToDict(message)) != value:
-        raise _error(
-            _first_difference(value, written), "the field is unknown, or its value has the wrong form"
-        )
+    for field in _differences(value, json_format.MessageToDict(message), ()):
+        raise _error(field, "the field is unknown, or its value has the wrong form")
     return message
 
 
-def _first_difference(value: Any, written: Any) -> FieldPath:
+def _differences(value: Any, written: Any, path: FieldPath) -> Iterator[FieldPath]:
+    """Yield the path of each value that protojson did not write back unchanged."""
     if isinstance(value, list) and isinstance(written, list):
         value, written = dict(enumerate(value)), dict(enumerate(written))
     if isinstance(value, dict) and isinstance(written, dict):
         for key, inner in value.items():
-            if key not in written or written[key] != inner:
-                return (key, *_first_difference(inner, written.get(key)))
-    return ()
+            yield from _differences(inner, written[key], (*path, key)) if key in written else [(*path, key)]
+    elif written not in (value, str(value)):  # protojson writes 64-bit integers as strings
+        yield path
 
 
 def _error(field: FieldPath, problem: str) -> MalformedError:
