@@ -403,7 +403,7 @@ class Client:
         return self._call(request, api.RevokeAgentInstanceShareResponse)
 
     def list_revisions(self, namespace: str = "", *, limit: int = 0) -> revisions_pb2.ListRevisionsResponse:
-        """List each pair with the revision that is committed to Git and the one that new instances get.
+        """List each agent with the revision that is committed to Git and the one that new instances get.
 
         Without `namespace`, the list covers every namespace that the caller may list.
         """

@@ -1,4 +1,4 @@
-"""kagent-runtime, which runs one boundary inside an actor. See docs/reference/runtimes.md."""
+"""kagent-runtime, which runs the agents inside one Substrate sandbox. See docs/reference/runtimes.md."""
 
 from importlib.util import find_spec
 from typing import Final

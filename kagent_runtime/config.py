@@ -38,7 +38,7 @@ class OllamaOptions(_Strict):
 
 
 class Sampling(_Strict):
-    """The options that are passed to the provider under the same name."""
+    """Sampling options, which are passed to the model's provider without being renamed."""
 
     temperature: float | None = None
     top_p: float | None = None
@@ -133,7 +133,7 @@ class _Plugins(_Strict):
 
 
 class Compaction(_Strict):
-    """When to summarize a conversation before it overflows. See docs/reference/runtimes.md."""
+    """When to summarize a conversation to keep it in the context window. See docs/reference/runtimes.md."""
 
     interval: int | None = None
     overlap_size: int = 0
@@ -196,9 +196,9 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
 
 
 def outline_config(variables: Mapping[str, str]) -> str:
-    """Return a configuration, as JSON, that needs the same modules as the one in `variables`.
+    """Reduce the configuration in `variables` to the JSON that decides which modules the runtime imports.
 
-    It keeps no names, prompts, addresses or headers. It is empty if the configuration is invalid.
+    The result has no names, prompts, addresses or headers. It is empty if the configuration is invalid.
     """
 
     def outline(agent: AgentConfig) -> dict[str, Any]:

@@ -97,7 +97,7 @@ class Progress:
     has_text: bool = False
 
     def take_decisions(self, agent: str) -> list[Decision]:
-        """Remove and return the decisions on the calls of one Shared agent, or of the main agent if empty."""
+        """Remove and return the user's decisions for one Shared agent. An empty name means the main agent."""
         own = [each for each in self.decisions if each.call.agent == agent]
         self.decisions = [each for each in self.decisions if each not in own]
         return own

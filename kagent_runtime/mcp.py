@@ -68,7 +68,7 @@ class Servers:
         self._conversation = ""
 
     async def list_tools(self, agent: AgentConfig, progress: Progress) -> tuple[list[AgentTool], list[str]]:
-        """Return the tools that an agent's configuration allows, and the problems that the model must know.
+        """Return the tools that an agent's configuration allows, and any problems to tell the model about.
 
         The tools of an unreachable server are marked as unavailable, and the user is notified.
         """
@@ -98,7 +98,7 @@ class Servers:
 
 @dataclass(slots=True)
 class _KnownSession:
-    """The MCP session that an agent's model assumes, and the first model request that mentions it."""
+    """The MCP session that a model believes is open, and the model request from which it knows that."""
 
     identity: str
     since_request: int = 0
@@ -107,8 +107,9 @@ class _KnownSession:
 class _Server:
     """An MCP server with its current session. A call that may have reached the server is never retried.
 
-    The file `last_used` names the session of the latest call. It shows that the model may count on state
-    that no longer exists, also after a restart or in a fork.
+    The file `last_used` names the session of the latest call. If that session is gone, the model may be
+    relying on server state that no longer exists. The file makes this detectable even after a restart or in a
+    fork.
     """
 
     def __init__(self, config: ServerConfig, last_used: Path, *, sse: bool) -> None:
@@ -130,7 +131,7 @@ class _Server:
     async def select(
         self, bindings: list[ServerConfig], progress: Progress, problems: list[str]
     ) -> list[AgentTool]:
-        """Return the tools that the bindings allow, and add to `problems` what is missing."""
+        """Return the tools that the bindings allow. Add a message to `problems` if any are unavailable."""
         is_available = True
         try:
             if self._params.url.startswith(_DEDICATED_PREFIX):
@@ -172,7 +173,7 @@ class _Server:
         return list(tools.values())
 
     def _report_drift(self, pinned: Mapping[str, Definition], binding: ServerConfig, turn: Turn) -> None:
-        """Tell the user how the server differs from its pin. The model must not see the server's new text."""
+        """Tell the user, but not the model, how the server's tool definitions differ from their pin."""
         if drift := describe_drift(pinned, self._offered, report_new=binding.pin_is_complete):
             turn.drifted.add(self.name)
             turn.notify(f"the MCP server `{self.name}` differs from its pin, which still applies ({drift})")
@@ -361,7 +362,7 @@ class _Session:
             raise ConnectionAbortedError("the session is left open")
 
     async def _check_response(self, response: httpx2.Response) -> None:
-        """Record what the SDK's exceptions omit, and limit the size of the body while it is read."""
+        """Record the HTTP status and session state, which the SDK hides, and limit the body's size."""
         if response.request.method != "POST" and not self._sse:
             return
         self._status = response.status_code
@@ -431,7 +432,7 @@ async def _limit_size(
 
 
 def _result_text(result: types.CallToolResult) -> str:
-    """Return a result as text, adding structured content that the text lacks. Raise a failed result."""
+    """Return a tool result as text, including any structured content. Raise ToolError if the call failed."""
     texts = [_content_text(content) for content in result.content]
     data = result.structured_content
     # The Python SDK wraps a result that is not an object in `{"result": ...}`.

@@ -20,7 +20,7 @@ _RETRIES: Final = 3
 def _check_pattern(
     _validator: object, pattern: str, value: object, _schema: object
 ) -> Iterator[ValidationError]:
-    """Match with the regex engine that the renderer checks patterns with. Python's `re` lacks RE2 syntax."""
+    """Check a `pattern` with the renderer's regex engine, because Python's `re` lacks RE2 syntax."""
     if isinstance(value, str) and not SchemaValidator(
         core_schema.str_schema(pattern=pattern)
     ).isinstance_python(value):

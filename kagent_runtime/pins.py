@@ -1,4 +1,4 @@
-"""Hold an MCP server to the tool definitions that were reviewed. See docs/guides/tools.md."""
+"""Enforce pins, which are the reviewed tool definitions of MCP servers. See docs/guides/tools.md."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Definition = dict[str, Any]
 
 
 def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
-    """Return pinned tools by name. The gateway delivers them like a skill. Raise TurnError if it has not."""
+    """Return pinned tool definitions by name. Raise TurnError if the gateway has not uploaded the pin."""
     files = read_skill(directory, digest)
     if files is None:
         hint = "send the message again, so that the server delivers a new copy"

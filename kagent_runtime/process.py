@@ -37,7 +37,7 @@ def run(engine_name: str | None) -> None:
 
 
 def preload(outline: str) -> None:
-    """Import what a result of `config.outline_config` needs, so that forks of this process start quickly."""
+    """Import an agent's modules, so that forked actors start quickly. See `config.outline_config`."""
     from kagent_runtime.config import CONFIG_VARIABLE
 
     load_engine(None, {CONFIG_VARIABLE: outline})

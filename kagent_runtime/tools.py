@@ -83,7 +83,8 @@ class AgentTool:
 
         Raises:
             ToolError: The call failed. A failure of a Shared agent's model is reported in this way too.
-            ApprovalRequiredError: This call or one of a Shared agent was added to `progress.waiting`.
+            ApprovalRequiredError: This call, or a call by a Shared sub-agent, needs approval. It was added to
+                `progress.waiting`.
         """
         if self.needs_approval and approval is None:
             call = ToolCall(call_id, self.name, arguments, agent, server=self.server, session=self.session())

@@ -21,7 +21,7 @@ from kagent_runtime.engine import ApprovalRequiredError
 def is_exporting() -> bool:
     """Return whether spans are exported. The first call starts the exporter.
 
-    It runs during the first turn, because a connection that is opened at startup would be in the snapshot
+    That call happens during the first turn. A connection opened at startup would be saved in the snapshot
     from which every actor starts.
     """
     endpoint = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") or os.environ.get(

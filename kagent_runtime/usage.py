@@ -28,7 +28,7 @@ class Usage:
             self.models[model].update(dict(zip(COUNTS, values, strict=True)))
 
     def merge(self, payload: object) -> None:
-        """Add the counts of an extension payload, ignoring anything that is malformed."""
+        """Add the token counts from a payload of the usage extension, ignoring anything that is malformed."""
         entries = payload.get("models") if isinstance(payload, Mapping) else None
         for entry in entries if isinstance(entries, list) else ():
             if isinstance(entry, Mapping):

@@ -93,7 +93,7 @@ def approval_text(calls: Sequence[ToolCall]) -> str:
 
 
 def _name(call: ToolCall) -> str:
-    """Name a call in the question, because long arguments can scroll the start of the call off the screen."""
+    """Name a tool call in the approval prompt, because long arguments can scroll its name off the screen."""
     size = len(str(call))
     return f"{call.name[:64]} ({size:,} characters above)" if size > 500 else call.name[:64]
 

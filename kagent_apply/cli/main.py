@@ -91,7 +91,8 @@ completion = completion_command("kagent-apply")
 def program() -> None:
     """Develop and test agents, and run instances of them.
 
-    An ID can be shortened to its start or end. An agent's name also selects its instance, if it has only one.
+    You can shorten an ID to its first or last characters. If an agent has only one instance, you can use the
+    agent's name as the ID.
 
     \b
     Exit codes:

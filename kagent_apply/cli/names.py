@@ -45,7 +45,8 @@ def shorten_names(pairs: Sequence[str]) -> list[str]:
 def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
     """Return the namespace, Harness and AgentTemplate that an agent name refers to.
 
-    A short name such as `assistant` is looked up on the server. `namespace/harness/template` is only split.
+    A short name such as `assistant` is looked up on the server. A full `namespace/harness/template` is parsed
+    without a lookup.
     """
     if name.count("/") != 2:
         pairs = client.list_revisions(namespace).pairs

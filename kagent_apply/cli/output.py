@@ -177,12 +177,12 @@ def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, scree
 
 
 def format_tokens(used: Mapping[str, int]) -> str:
-    """Format the counts of the usage extension. The output includes reasoning."""
+    """Format a task's token usage. The count of output tokens includes reasoning tokens."""
     return f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
 
 
 def describe_kind(kind: str) -> str:
-    """Return the word that users see for the `kind` of a call."""
+    """Return the user-facing word for a call's `kind`, such as a tool call or a sub-agent call."""
     return f"{kind.title()} agent" if kind in ("shared", "dedicated") else kind
 
 

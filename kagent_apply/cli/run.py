@@ -243,7 +243,7 @@ class Development:
     secrets: Path | None
 
     def has_new_edits(self, instance_id: str) -> bool:
-        """Return whether edits since the last call would change the revision that the instance runs."""
+        """Return whether file edits since the last check would change the revision that the instance runs."""
         if not self.workspace.has_edits():
             return False
         try:
@@ -321,7 +321,7 @@ def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
 
 
 def _repeat_mcp_options(mcp: McpOptions) -> Iterator[str]:
-    """Yield the arguments that give the same options again, without the values that may be credentials."""
+    """Convert MCP options back to command-line arguments, omitting values that may be credentials."""
     for name, value in mcp.replacements.items():
         yield from ("--mcp", f"{name}={value.partition('?')[0] if _URL.match(value) else value}")
     yield from (word for name in mcp.environment for word in ("--mcp-env", name))

@@ -71,8 +71,9 @@ class Terminal:
         """Send messages until the input ends. Piped input has one message per line.
 
         Returns:
-            False if a piped message failed or was left waiting for input. The remaining lines are still
-            sent, except after a failed command such as `/fork`, when they could reach the wrong instance.
+            False if a piped message failed or was left waiting for input. The remaining lines are still sent
+            after a failed message. They are not sent after a failed command such as `/fork`, because they
+            could reach the wrong instance.
         """
         interactive, succeeded = sys.stdin.isatty(), True
         task, commands = (
@@ -132,7 +133,7 @@ class Terminal:
         )
 
     def _exchange(self, text: str, message_id: str | None = None) -> a2a_pb2.Task:
-        """Send a message or an answer, and show its task until it ends or needs another message."""
+        """Send a message or an answer, and show the task's progress until it ends or waits for input."""
         task = self._latest_task()
         if any(answer.message_id == message_id for answer in task.history[1:]):  # It was sent before.
             with closing(self._open_view()) as view:
@@ -150,7 +151,7 @@ class Terminal:
     def _stream(
         self, content: str | list[Decision], task: a2a_pb2.Task, message_id: str | None = None
     ) -> a2a_pb2.Task:
-        """Send a message, print the reply and update `task`, which is empty unless the message answers it."""
+        """Send a message, print the reply and update `task`. Pass an empty `task` to start a new one."""
         message_id, shown = message_id or str(uuid.uuid4()), reply_text(task)
         earlier = shown
         events = self.client.stream(
@@ -186,7 +187,7 @@ class Terminal:
         return reply
 
     def _ask_user(self, task: a2a_pb2.Task) -> a2a_pb2.Task:
-        """Show what a task is waiting for, if anything. On a terminal, ask for approvals and continue it."""
+        """Show what a task is waiting for, if anything. On a terminal, ask for approvals and send them."""
         interactive = sys.stdin.isatty() and sys.stderr.isatty()
         while interactive and (calls := pending_calls(task.status)):
             try:
@@ -208,7 +209,7 @@ class Terminal:
         return task
 
     def _describe(self, task: a2a_pb2.Task) -> dict[str, Any]:
-        """Return a task as JSON data, with its turn of the transcript unless the caller may only send."""
+        """Return a task as JSON data, including its transcript if the user has permission to read it."""
         values = MessageToDict(a2a_pb2.SendMessageResponse(task=task))
         try:
             turn = self.client.get_turn(self.namespace, self.instance_id, task.id)
@@ -234,12 +235,12 @@ class Terminal:
         return False
 
     def _latest_task(self) -> a2a_pb2.Task:
-        """Return the newest task, or an empty one if there is none or the caller may only send."""
+        """Return the newest task, or an empty one if there is none or the user may not list tasks."""
         tasks = self._list_tasks(limit=1)
         return tasks[0] if tasks else a2a_pb2.Task()
 
     def _list_tasks(self, limit: int = 0) -> list[a2a_pb2.Task]:
-        """Return the instance's tasks, newest first, or an empty list if the caller may only send."""
+        """Return the instance's tasks, newest first, or an empty list if the user may not list them."""
         try:
             return list(self.client.list_tasks(self.namespace, self.instance_id, limit=limit).tasks)
         except RequestError as error:

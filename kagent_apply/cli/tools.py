@@ -41,7 +41,7 @@ def pin(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOption
     """Write each server's tools to .kagent/tools/NAMESPACE/SERVER.yaml.
 
     SERVER is NAME or NAMESPACE/NAME. By default, all servers that agents use are pinned. If one fails, no
-    file is changed. Marks that you added with `readOnly: true` are kept.
+    file is changed. If you marked a tool as `readOnly: true`, the mark is kept.
     """
     from kagent_runtime.engine import write_durably
 
@@ -124,7 +124,7 @@ def _select(
 
 @contextmanager
 def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[ToolServer], ToolPin]]:
-    """Yield a function that returns the pin that a server would get now."""
+    """Yield a function that fetches an MCP server's current tool definitions as a pin."""
     from kagent_apply.backends.local.secrets import Secrets, read_secrets
     from kagent_render.manifests.toolpins import ToolPin, parse_pin
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def find_outdated(client: Client, namespace: str, instances: Iterable[AgentInstance]) -> dict[str, str]:
     """Return `outdated` or `removed`, by ID, for the instances that are not on the current revision.
 
-    No agent counts as removed while the server cannot read its source.
+    No agent counts as removed while the server cannot read the Git ref or the cluster.
     """
     try:
         listed = client.list_revisions(namespace)
@@ -52,8 +52,8 @@ def _agent(instance: AgentInstance) -> tuple[str, str, str]:
 def update(context: ClientContext, instance_id: str, agent: str, all_creators: bool, dry_run: bool) -> None:
     """Move instances to their agent's current revision, and keep their conversations.
 
-    An update is refused while a task is running or waiting for approval, and if the engine or the Dedicated
-    agents have changed. The other instances are still updated, and the exit status is 1.
+    An update is refused while a task is running or waiting for approval, or if the agent's engine or its
+    Dedicated sub-agents have changed. The other instances are still updated, and the exit status is 1.
     """
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")

@@ -44,7 +44,7 @@ Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The first condition that a revision does not meet. `is_final` means that waiting will not help."""
+    """The first status condition that a revision fails. `is_final` means that waiting will not help."""
 
     condition: Condition
     reason: str
@@ -74,7 +74,7 @@ class AppliedRevision:
 
 @dataclass(frozen=True, slots=True)
 class AppliedState:
-    """What one poll found in the cluster. `version` changes whenever a verdict on a revision may change."""
+    """What one poll found in the cluster. `version` changes whenever a revision may need verifying again."""
 
     version: str = "unread"
     revisions: Sequence[AppliedRevision] = ()
@@ -93,7 +93,7 @@ class ClusterSource:
         self.state = AppliedState()
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the applied pairs, or `before` itself if no object has changed. Raises RefError."""
+        """Return the agents in the cluster, or `before` itself if no object has changed. Raises RefError."""
         try:
             # List the revisions first, so that no verdict rests on templates that are older than its object.
             values = self._list(REVISIONS)
@@ -114,7 +114,7 @@ class ClusterSource:
         return CommitSnapshot(version, pairs)
 
     def can_serve(self, revision: PreparedRevision) -> bool:
-        """Return whether the ActorTemplates that Substrate reads from the cluster are those of the lock."""
+        """Return whether the ActorTemplate objects in the cluster match the revision's lock."""
         return all(
             value is not None and _spec_digest(value) == member.spec_digest
             for member, value in zip(revision.members, self._actor_templates(revision), strict=False)
@@ -134,7 +134,7 @@ class ClusterSource:
         return all(status.get("phase") == "Ready" for status in statuses)
 
     def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:
-        """Return Substrate's object for each member. The list is empty if the target has no such objects."""
+        """Return a revision's ActorTemplate objects, if the target keeps them in Kubernetes."""
         live = self.state.templates.get(ACTOR_TEMPLATES, {})
         members = revision.members if revision.target == ate_v1alpha1.TARGET else ()
         return [live.get((revision.agent.namespace, member.actor_template)) for member in members]

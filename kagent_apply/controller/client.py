@@ -138,7 +138,7 @@ def _call(verb: str, resource: Resource, request: Callable[..., Any], **options:
 
 
 def load_configuration(kubeconfig: Path | None, environment: Mapping[str, str]) -> client.Configuration:
-    """Load credentials from `kubeconfig`, else from the Pod's service account, else from the user's file.
+    """Load credentials from `kubeconfig`, else the Pod's service account, else the default kubeconfig.
 
     This does not contact the server or modify a file. Raises KubernetesError.
     """

@@ -34,7 +34,8 @@ _PAUSE_SECONDS: Final = 0.2
 class Controller:
     """Serves the applied revisions through `index`, and reports the result to the cluster.
 
-    The index polls on its own thread. Each of its events wakes this controller's thread for one pass.
+    The index polls on its own thread. Each event from the index makes this controller's thread reconcile
+    once.
 
     Raises:
         KubernetesError: The cluster's credentials cannot be loaded.
@@ -75,7 +76,7 @@ class Controller:
         self.index = RevisionIndex(self._source, self, cache, self._handle)
 
     def start(self) -> None:
-        """Start the controller's thread, unless it may not write to the cluster."""
+        """Start the controller's thread, unless writing to the cluster is disabled."""
         if self._settings.cluster_writes != "nothing":
             self._thread.start()
 
@@ -88,7 +89,7 @@ class Controller:
         return not self._thread.is_alive()
 
     def problem(self) -> str:
-        """Return why the latest pass failed, or "" if it succeeded."""
+        """Return why the latest reconciliation failed, or "" if it succeeded."""
         return self._problem
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:

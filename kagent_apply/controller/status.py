@@ -1,7 +1,8 @@
 """Write the status of PreparedRevisions, and the capabilities of Harnesses.
 
-Replicas need no leader. Each one reports a problem once, when it first sees it, whereas any replica that can
-serve a revision marks it as ready. Replicas that disagree therefore cannot overwrite each other in a loop.
+Replicas need no leader. A replica writes a problem to the status only once, when the problem first appears.
+Any replica that can serve a revision marks the revision as ready. Replicas that disagree therefore cannot
+overwrite each other in a loop.
 """
 
 from __future__ import annotations
@@ -36,10 +37,10 @@ _STATUS_CAPABILITIES: Final = (
 
 
 def build_conditions(failure: Failure | None) -> list[dict[str, str]]:
-    """Return the proposal's four conditions and `Ready`, without their times and generations.
+    """Return a PreparedRevision's status conditions, including `Ready`, without times and generations.
 
-    Conditions after the failed one are `Unknown`. A final failure adds `Stalled`, on which Flux and Argo CD
-    stop waiting.
+    Conditions after the failed one are `Unknown`. A permanent failure adds `Stalled`, which tells Flux and
+    Argo CD to stop waiting.
     """
     order = list(Condition)
     failed_at = order.index(failure.condition) if failure else len(order)
@@ -95,7 +96,7 @@ class StatusWriter:
             self._reported[uid] = verdict
 
     def write_harnesses(self, revisions: Iterable[AppliedRevision]) -> None:
-        """Give each Harness the capabilities of the built-in record that its agents were checked against.
+        """Copy capabilities from a runtime's built-in record to the status of each Harness that uses it.
 
         Capabilities that another controller wrote are left alone.
         """
@@ -139,7 +140,7 @@ def _has_other_manager(entries: Iterable[Mapping[str, Any]]) -> bool:
 
 
 def _status_value(record: CapabilityRecord, name: str) -> bool | int | str | list[str]:
-    """Return a capability's value, which is false, zero or empty if the record has not proven it."""
+    """Return a capability's value from the record, or false, zero or an empty list if it is unknown."""
     value = record.capability(name).value
     if CAPABILITY_TYPES[name] == FLAG:
         return value is True

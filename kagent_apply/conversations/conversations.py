@@ -176,7 +176,7 @@ class Conversations:
                         return
 
     async def position(self, instance: Instance, message: Message) -> int:
-        """Return how many events a task of the root agent had when it accepted `message`."""
+        """Return the number of events that precede `message` in its task, or 0 if it starts a new task."""
         if not message.task_id:
             return 0
         stored = await asyncio.to_thread(self._find, instance, "", message.task_id)
@@ -240,7 +240,7 @@ class Conversations:
         return await asyncio.to_thread(read)
 
     async def resolve_token(self, token: str) -> MemberTask | None:
-        """Return the open task that a member token belongs to, or None if the token is not valid."""
+        """Return the open task that an actor's bearer token was issued for, or None if it is invalid."""
         digest = share_digest(token)
         return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
 

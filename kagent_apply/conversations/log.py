@@ -211,7 +211,7 @@ class EventLog:
             feed.fail(errors.server_stopping)
 
     async def _write(self, keys: Sequence[int], write: Callable[[], T]) -> T:
-        """Run a write for some tasks. If the disk is full, notify their clients so that they stop waiting."""
+        """Write to the store. If the disk is full, tell the affected tasks' clients to stop waiting."""
         try:
             return await asyncio.to_thread(write)
         except StoreFullError as error:

@@ -266,7 +266,7 @@ class TaskReader:
         return self._failed(_TASK_LOST)
 
     async def _issue_token(self) -> str:
-        """Return the task's member token, creating it on first use.
+        """Return the actor's token for calling Dedicated sub-agents, creating it on first use.
 
         A task has only one valid token, so this revokes any earlier one, such as that of a replica that died.
         """

@@ -1,7 +1,8 @@
-"""Serve each Dedicated binding to its parent agent as an MCP server with one tool, `invoke(task)`.
+"""Serve each Dedicated sub-agent to its parent agent as an MCP server with one tool, `invoke(task)`.
 
-The URL is `/mcp/<binding path>`, and the bearer token is the member token of the caller's open task. Requests
-are stateless, so any replica can serve one. See docs/design/conversations.md.
+The URL is `/mcp/<binding path>`. The calling agent authenticates with a bearer token (its member token) that
+is valid only for its current task. Requests are stateless, so any replica can serve one. See
+docs/design/conversations.md.
 """
 
 from __future__ import annotations

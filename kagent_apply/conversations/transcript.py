@@ -79,7 +79,7 @@ def _record_decisions(answer: a2a_pb2.Message, asked: Sequence[tuple[approvals.T
 
 
 def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
-    """Mark the approved call that an activity starts as running, or else add a new call. Return the call."""
+    """Record that a call started, and return its entry. An approved call reuses its existing entry."""
     arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
     if activity.kind == "tool":
         arguments = activity.detail
@@ -95,7 +95,7 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
 
 
 def _attach_child(turn: Json, path: str, calls: Sequence[Json]) -> None:
-    """Add a Dedicated agent's turn to the first call that gave the agent at `path` the same task."""
+    """Nest a Dedicated sub-agent's turn under the first call that sent this task to the agent at `path`."""
     name = path.rpartition("/")[2].replace("-", "_")
     for call in calls:
         is_match = (call["kind"], call["name"], call["arguments"]) == (

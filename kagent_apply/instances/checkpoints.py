@@ -173,8 +173,9 @@ class Checkpoints:
     def _save(self, context: StepContext) -> Instance:
         """Execute a CHECKPOINT operation.
 
-        The operation also ends if a snapshot fails, so that the instance accepts messages again. When it
-        ends, the store publishes the checkpoint if its snapshots were recorded, and otherwise discards it.
+        The operation also ends if a snapshot fails, so that the instance accepts messages again. When the
+        operation ends, the store marks the checkpoint READY if its snapshots were recorded, and otherwise
+        discards it.
         """
         checkpoint = self._store.unfinished(context.instance.id)
         if checkpoint is None:
@@ -210,7 +211,7 @@ class Checkpoints:
 
 
 def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
-    """Return whether the checkpoint of a repeated `request_id` is READY. Raise if it cannot be reused."""
+    """Return whether an earlier request's checkpoint is READY. Raise if this request cannot reuse it."""
     hint = "create a checkpoint with a new `request_id`"
     if existing.instance != instance.id:
         message = "`request_id` was already used for a checkpoint of a different instance"

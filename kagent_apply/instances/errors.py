@@ -51,7 +51,7 @@ def from_rejection(rejection: Rejected) -> OperationError:
 
 
 def from_not_served(not_served: NotServed) -> OperationError:
-    """Build the API error for a pair that has no revision from which to create an instance.
+    """Build the API error for an agent that has no revision from which to create an instance.
 
     The status is UNAVAILABLE while revisions are still loading, and FAILED_PRECONDITION otherwise.
     """

@@ -225,8 +225,8 @@ class OperationExecutor:
         """Execute the operation's steps and return the updated instance.
 
         The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other
-        Substrate errors are raised. They also cancel the operation, if it has not changed Substrate yet and
-        was newly started (`claimed`) rather than resumed.
+        Substrate errors are raised. Such an error also cancels the operation if this attempt began it
+        (`claimed`) and has not changed Substrate yet.
         """
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
@@ -369,8 +369,8 @@ class RetrySchedule:
         """Forget the retry delays of operations that no longer need a retry.
 
         A delay is kept if its instance is in `pending`, the instances known to have an unfinished
-        operation. A recently failed operation appears there only after its lease expires. Other delays are
-        therefore kept until the retry is overdue by `lease`, the lease duration in seconds.
+        operation. An instance whose operation just failed appears in `pending` only after its lease expires.
+        Every other delay is therefore kept for `lease` more seconds after its retry is due.
         """
         with self._lock:
             now = self._clock.monotonic()

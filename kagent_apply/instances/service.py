@@ -137,9 +137,10 @@ class Operations:
         return self._change(Operation.DELETE, creator, name, timeout)
 
     def update(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Move an instance and its sub-agents to the revision that new instances get, and keep its history.
+        """Move an instance and its sub-agents to the agent's current revision, and keep the conversation.
 
-        The update is refused while a task is open, or if the engine or the Dedicated agents differ.
+        The update is refused while a task is open, or if the new revision changes the engine or the Dedicated
+        sub-agents.
         """
         return self._change(Operation.UPDATE, creator, name, timeout)
 

@@ -225,8 +225,8 @@ class StepContext:
     def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
         """Invoke `call` with a timeout in seconds, but only while this replica holds the lease.
 
-        A step that transfers a snapshot gets all of `limits.step_timeout` for one call. Other steps get a
-        timeout that ends before the lease expires. If they time out, they are repeated until
+        A step that transfers a snapshot makes one call, with the timeout `limits.step_timeout`. Other steps
+        get a timeout that ends before the lease expires. If they time out, they are repeated until
         `limits.step_timeout` passes or a request arrives to delete the instance.
         """
         if phase in _LONG_PHASES:
@@ -245,8 +245,8 @@ class StepContext:
     def _call_long(self, phase: Phase, call: Callable[[float], T]) -> T:
         """Make a call that can take longer than the lease, which is renewed in the meantime.
 
-        The call is canceled if the lease is lost or the server stops. After `limits.rpc_timeout`, it is also
-        canceled for a request to delete the instance.
+        The call is canceled if the lease is lost or the server stops. Once the call has run for
+        `limits.rpc_timeout`, a request to delete the instance also cancels it.
         """
         preemptible_at = self.clock.monotonic() + self.limits.rpc_timeout
 
@@ -491,7 +491,7 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:
-    """Set the actors' egress policies and start them. If workers are lacking, leave none of them running."""
+    """Set the actors' egress policies and start them. With too few workers, leave no actor running."""
     members = {member.path: member for member in _leaves_first(context) if member.path in actors}
     restricted: Actors = {}
     for path, member in members.items():

@@ -1,8 +1,8 @@
 """Move an instance to its agent's current revision between two turns, and keep its conversation.
 
-The transaction that begins the operation also switches the instance to the new revision. The steps only make
-the actors follow, and are repeated after a crash. No message is accepted in between, so a tree never runs a
-mixture of revisions.
+The transaction that begins the operation also switches the instance to the new revision. The operation's
+steps then move each actor to that revision, and are repeated after a crash. No message is accepted until they
+finish, so an agent and its sub-agents never run different revisions.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def check_update(executor: OperationExecutor, instance: Instance, new: PreparedR
 def begin_update(
     executor: OperationExecutor, before: Instance, status: LifecycleStatus, revision: PreparedRevision
 ) -> partial[Instance | None]:
-    """Return the write that begins an UPDATE operation, for `OperationExecutor.claim`."""
+    """Return a function that stores the start of an UPDATE operation, for `OperationExecutor.claim`."""
     templates = {member.path: member.actor_template for member in revision.members}
     after = replace(
         before,

@@ -1,4 +1,4 @@
-"""Immutable records for instances, their members, prepared revisions and shares."""
+"""Immutable records for instances, their members (one per actor), prepared revisions and shares."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{43}")
 
 @dataclass(frozen=True, slots=True)
 class AgentName:
-    """Identifies a pair by its namespace, Harness and AgentTemplate."""
+    """Identifies an agent by its namespace, Harness and AgentTemplate."""
 
     namespace: str
     harness: str
@@ -105,7 +105,7 @@ class LifecycleStatus:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The pair and status of an existing instance whose `request_id` a create request repeats."""
+    """The agent and status of the instance that an earlier request with the same `request_id` created."""
 
     agent: AgentName
     status: LifecycleStatus
@@ -128,16 +128,16 @@ class Credential:
 
 @dataclass(frozen=True, slots=True)
 class PreparedMember:
-    """Everything needed to start the actor for one boundary of a revision.
+    """Everything needed to start the actor for one sandbox of a revision.
 
     Attributes:
-        path: The binding path of the boundary. Empty for the root agent.
+        path: The binding path of the sandbox's agent, such as `reviewer/critic`. Empty for the root agent.
         actor_template: The name of the ActorTemplate.
         spec_digest: The digest of the ActorTemplate's spec, as recorded in the lock.
         manifest: The content of the committed ActorTemplate file.
         egress: The egress rules as protobuf JSON, or None if the target has no egress policies.
         adapter: The adapter that generated the runtime's configuration, such as `python`.
-        skills: The name of each skill used in the boundary, keyed by the skill's digest.
+        skills: The name of each skill used in the sandbox, keyed by the skill's digest.
     """
 
     path: str
@@ -152,7 +152,7 @@ class PreparedMember:
 
 @dataclass(frozen=True, slots=True)
 class PreparedRevision:
-    """The data from a pair's lock and manifests that is needed to create an instance.
+    """The data from an agent's lock and manifests that is needed to create an instance.
 
     `revision` is the lock digest, `sha256:<hex>`. `labels` come from the root AgentTemplate and do not affect
     the digest. `members` are sorted by path, so the root is first. `skills` has an archive for each skill

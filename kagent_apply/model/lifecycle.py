@@ -186,7 +186,7 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 
 
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
-    """Return the instance's status with the operation recorded in `claimed` canceled.
+    """Cancel the operation recorded in `claimed`, and return the instance's new status.
 
     Return `current` unchanged if the operation has ended or may already have changed Substrate. Do the same
     for a CREATING instance, which would otherwise be stuck in that state. Only the worker that began the

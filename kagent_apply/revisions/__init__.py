@@ -1,1 +1,1 @@
-"""Load committed revisions from a Git ref and select the one to serve for each pair."""
+"""Load committed revisions from a Git ref and select the one to serve for each agent."""

@@ -73,8 +73,8 @@ _FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
 class RevisionIndex:
     """Tracks which revision of each pair new instances should use.
 
-    That is the latest valid revision in the source whose ActorTemplates are ready in Substrate. Until the
-    source has been read, revisions from the on-disk cache are used.
+    That is the latest valid revision whose ActorTemplates are ready in Substrate. Until the source (a Git ref
+    or a cluster) has been read, revisions from the on-disk cache are used.
 
     It is thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` must not raise.
     """
@@ -139,7 +139,7 @@ class RevisionIndex:
         return sorted(chosen, key=attrgetter("agent.namespace", "agent.harness", "agent.agent_template"))
 
     def is_rejected(self, agent: AgentName) -> bool:
-        """Return whether only a change to the source can make an agent's latest revision usable."""
+        """Return whether an agent's latest revision is unusable until its files are changed."""
         pair = self._view.pairs.get(agent)
         return pair is not None and not pair.pending
 

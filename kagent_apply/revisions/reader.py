@@ -71,7 +71,7 @@ class CommitSnapshot:
 
 
 class RevisionSource(Protocol):
-    """Where the server finds revisions: in a Git ref or in a cluster. Messages call it `name`."""
+    """Where the server finds revisions: in a Git ref or in a cluster. `name` is used in messages."""
 
     name: str
     root: str | None
@@ -82,7 +82,7 @@ class RevisionSource(Protocol):
         ...
 
     def can_serve(self, revision: PreparedRevision) -> bool:
-        """Return whether a revision that was ready earlier still has everything that it needs."""
+        """Return whether the source still has the ActorTemplates of a revision that was ready earlier."""
         ...
 
 
@@ -341,7 +341,7 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """Give invalid pairs that still lack a fallback revision the one from the previous poll.
+        """Reuse the previous poll's revision for each invalid agent that still has no fallback.
 
         This applies only if the history search reached the commit that the previous poll read. If it did
         not, for example after a force push, these pairs get no fallback revision.

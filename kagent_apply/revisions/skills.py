@@ -106,7 +106,8 @@ class SkillLoader:
 class RepositorySkills:
     """Loads the skills of revisions that come from a cluster.
 
-    If the repository renders an agent of the same name, that project's vendored store and settings are used.
+    If a project in the Git repository has an agent of the same name, that project's vendored skills and
+    settings are used.
     """
 
     def __init__(self, repository: Repository, root: str | None) -> None:

@@ -1,4 +1,4 @@
-"""Verify committed revisions, and cache the ones that new instances use on disk.
+"""Verify committed revisions, and keep an on-disk cache of those that new instances use.
 
 The cache lets a restarted server create instances while the Git repository is unreachable.
 """

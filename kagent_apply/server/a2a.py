@@ -135,7 +135,7 @@ class A2AHandlers:
                 await call.incoming.write(event)
 
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
-        """Return a task's current state and, if the extension is requested, its turn of the transcript."""
+        """Return a task's current state, with its transcript if the client asks for that extension."""
         _check_history_length(request.history_length)
         instance = await self._authorize(call, request.tenant, Verb.GET)
         task = await self.conversations.get(instance, request.id)
@@ -188,7 +188,7 @@ class A2AHandlers:
 
 
 def _update(call: RpcContext, instance: Instance) -> Instance:
-    """Move an instance to its agent's current revision, or raise the reason why the turn is refused."""
+    """Move an instance to its agent's current revision, or raise an error that rejects the message."""
     operations = call.dependencies.operations
     if operations.plan_update(instance) is None:
         return instance

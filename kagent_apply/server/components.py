@@ -369,7 +369,7 @@ def open_commit_reader(settings: Settings, directory: Path) -> CommitReader:
 
 
 def open_skills(settings: Settings, directory: Path) -> RepositorySkills | None:
-    """Open the vendored skills for `--cluster`, as `open_commit_reader` does. Echo agents need none."""
+    """Open the Git repository that has the vendored skills for `--cluster`. Return None with `--echo`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
     return None if settings.echo else RepositorySkills(repository, settings.project_root)
 

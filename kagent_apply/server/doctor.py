@@ -59,7 +59,7 @@ Findings = Iterator[Finding]
 
 
 def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Finding]]:
-    """Yield the findings of each check that applies to `settings`, with the name of the check.
+    """Run each check that applies to `settings`, and yield its findings with the name of the check.
 
     `directory` is the server's state directory. Checks write only to a temporary directory.
     """
@@ -236,7 +236,7 @@ class _Doctor:
 
 
 def _require_writable(path: Path, flag: str) -> None:
-    """Raise ConfigError unless `path`, or else the directory in which it would be created, is writable."""
+    """Raise ConfigError unless `path` is writable or, if it does not exist, can be created."""
     existing = next(it for it in (path.absolute(), *path.absolute().parents) if it.exists())
     if not os.access(existing, os.W_OK):
         raise ConfigError(f"`{existing}` is not writable", f"change its owner, or change `{flag}`")

@@ -169,7 +169,7 @@ class RpcContext:
         return self.caller or self._admit(await asyncio.to_thread(self._identify))
 
     def check_again(self) -> None:
-        """Raise an error if the credentials or the policy no longer allow what `authorize` allowed."""
+        """Repeat the check in `authorize`, and raise an error if the request is no longer allowed."""
         assert self.verb is not None
         if not self.dependencies.authorizer.allows(self._identify(), self.verb, self.namespace):
             raise permission_denied(self.verb, self.namespace)

@@ -68,7 +68,7 @@ class CheckpointStore:
     def begin(
         self, checkpoint: Checkpoint, request_id: str, before: Instance, after: Instance, lease: LeaseRequest
     ) -> Instance | None:
-        """Insert an unfinished checkpoint, and fence its instance by replacing `before` with `after`.
+        """Insert an unfinished checkpoint, and store `after`, which marks its instance as busy.
 
         Return the stored instance. Return None if the instance was modified since `before` was read, or if a
         concurrent request used the same `request_id`. Raise TaskOpenError or TooManyCheckpointsError.
@@ -98,7 +98,7 @@ class CheckpointStore:
         self.database.write_one(lambda connection: connection.execute(statement).rowcount)
 
     def checkpoint(self, name: CheckpointName) -> Checkpoint | None:
-        """Look up a checkpoint in any state and of any creator."""
+        """Look up a checkpoint, regardless of its state and creator."""
         return self._first(_SELECT.where(CHECKPOINT.c.id == name.id, INSTANCE.c.namespace == name.namespace))
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Checkpoint | None:

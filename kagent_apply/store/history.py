@@ -41,7 +41,7 @@ _DELETE_UNREFERENCED: Final = delete(TASK).where(
 
 
 def inherit(connection: Connection, owner: str, source: str) -> None:
-    """Give the checkpoint or fork `owner` the history that the instance or checkpoint `source` has now."""
+    """Make `owner` (a checkpoint or fork) inherit the tasks of `source` (an instance or checkpoint)."""
     inherited = select(literal(owner), _REFERENCE.instance, _REFERENCE.last_task).where(
         _REFERENCE.owner == source
     )

@@ -363,7 +363,7 @@ def listing_key(namespace: str, creator: str | None, label: Label | None) -> byt
 
 
 def listing_keys(instance: Instance) -> Iterator[bytes]:
-    """Yield a `listing` table key for each namespace, creator and label filter the instance matches."""
+    """Yield a key of the `listing` table for each combination of list filters that the instance matches."""
     for creator in (None, instance.creator):
         for label in (None, *instance.labels.items()):
             yield listing_key(instance.agent.namespace, creator, label)
@@ -383,7 +383,7 @@ def _digest(*parts: str | Label | None) -> bytes:
 
 
 def immutable_values(instance: Instance) -> Values:
-    """Return the column values that ordinary writes never change. Only an update changes the revision."""
+    """Return the values of the columns that stay fixed, except when an instance moves to a new revision."""
     agent = instance.agent
     return {
         "id": instance.id,

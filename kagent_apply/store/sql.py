@@ -266,9 +266,9 @@ class SqlStore:
         return {(read_agent(row), row["revision"]): row["total"] for row in rows}
 
     def find_idle(self, since: datetime, after: str = "") -> tuple[str, InstanceName] | None:
-        """Return the creator and name of the next instance, in ID order, that is unused since then.
+        """Return the creator and name of the first idle instance whose ID is greater than `after`, if any.
 
-        It has had no operation and no change to a task since that time, and no task is running.
+        An instance is idle if no task is running, and no operation or task has changed it after `since`.
         """
         is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
         is_recent = TASK.c.status_micros > int(since.timestamp() * 1e6)

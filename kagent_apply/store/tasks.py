@@ -98,7 +98,7 @@ class NewTask:
     """A task to insert. `parent` is the ID of the calling agent's task, and `timeout` is in seconds.
 
     If `revision` is set, the task is accepted only while the instance has that revision. If `refused` is
-    true, it is never accepted, but a message that was sent before still gets its existing task.
+    true, no new task is stored, but a repeated message still returns its existing task.
     """
 
     id: str

@@ -148,9 +148,10 @@ class _Conversation:
             history.write(self._path)
 
     async def _send(self) -> ModelResponse:
-        """Send the conversation, and compact it if it is too large. Keep only a compaction that helped.
+        """Send the conversation, shortening it if it is too large. Keep the shorter version only on success.
 
-        Providers word an overflow in many ways, so the second rejection in a row also counts as one.
+        Providers report an oversized request in many ways, so a second consecutive rejection of any kind is
+        also treated as a size error.
         """
         history = candidate = self._history
         first_error = None

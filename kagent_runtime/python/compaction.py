@@ -44,7 +44,7 @@ class Compactor:
             self.summarizer.turn.notify("earlier turns were summarized for the model")
 
     async def shrink(self, history: History) -> History | None:
-        """Return a copy of a conversation that has about half its size, or None if nothing can be removed.
+        """Return a copy of a conversation, reduced to about half the size, or None if nothing can be removed.
 
         Shorten old results first, then summarize or drop old turns. The newest results are cut last, unless
         they are most of the conversation.
@@ -68,7 +68,7 @@ class Compactor:
         return smaller if is_smaller else None
 
     def _size_to_keep(self, history: History) -> int | None:
-        """Return how many characters of the newest messages stay, or None if no summary is due."""
+        """Return how many characters of recent messages to keep verbatim, or None if no summary is due."""
         settings, messages, turns = self.settings, history.messages, history.turns
         if settings.token_threshold and _count_tokens(history) > settings.token_threshold:
             first = max(0, len(messages) - 1 - settings.event_retention_size)
@@ -81,7 +81,7 @@ class Compactor:
         return None
 
     async def _summarize(self, summary: str, removed: list[ModelMessage], limit: int, length: int) -> str:
-        """Summarize up to `limit` characters in `length` characters. Return an empty string on failure."""
+        """Summarize the `removed` messages in at most `length` characters. Return "" on failure."""
         if length <= len(_DROPPED):
             return ""
         template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))

@@ -38,7 +38,7 @@ Outcome = Literal["success", "failed", "denied"]
 
 
 class History(BaseModel):
-    """The messages that one agent has exchanged with its model. They are replaced, never modified.
+    """The messages that one agent has exchanged with its model. Each message is treated as immutable.
 
     Attributes:
         summary: The text that replaces the messages that no longer fit the model's context window.
@@ -127,8 +127,9 @@ class History(BaseModel):
     def build_request(self, instructions: str) -> list[ModelMessage]:
         """Return the conversation in a form that every provider and chat template accepts.
 
-        Every call has a legal name, an object as its arguments and a result. A user message follows only a
-        reply. A call that has no result, for example after a crash, is reported as interrupted.
+        Every tool call gets a valid name, a JSON object as its arguments, and a result. Every user message
+        after the first follows a reply from the model. A call that has no result, for example after a crash,
+        is reported as interrupted.
         """
         request: list[ModelMessage] = []
         for message in self.messages:
@@ -158,7 +159,7 @@ class History(BaseModel):
         return [index for index, message in enumerate(self.messages) if _is_prompt(message)]
 
     def shorten_results(self, length: int, *, latest: bool = False) -> None:
-        """Cut tool results to `length` characters. Those in the last message are cut only with `latest`."""
+        """Cut tool results to `length` characters. Skip the last message unless `latest` is true."""
         for index, message in enumerate(self.messages if latest else self.messages[:-1]):
             if results := [part for part in _parts([message]) if part.part_kind == "tool-return"]:
                 cut = [replace(part, content=shorten(str(part.content), length)) for part in results]
@@ -167,7 +168,8 @@ class History(BaseModel):
     def remove_oldest(self, size: int) -> list[ModelMessage]:
         """Remove and return the oldest turns, until at most `size` characters remain.
 
-        The current turn loses its oldest steps last, and always keeps its prompt and its latest step.
+        If that is not enough, also remove the current turn's oldest tool calls and their results. Its prompt
+        and its latest step are always kept.
         """
         starts = self.turns
         first = starts[
@@ -181,7 +183,7 @@ class History(BaseModel):
 
 
 def record_partial_reply(path: Path, text: str) -> None:
-    """Note text that the user is about to see, so that the conversation in `path` has it after a crash."""
+    """Save reply text before the user sees it, so that the conversation in `path` keeps it after a crash."""
     with open(path.with_suffix(_PARTIAL_REPLY), "ab") as file:
         file.write(text.encode(errors="replace"))
 

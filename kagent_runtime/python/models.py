@@ -72,7 +72,8 @@ async def _add_trace_headers(request: httpx2.Request) -> None:
 async def _require_complete_stream(response: httpx2.Response) -> None:
     """Make a Chat Completions stream fail if it breaks off.
 
-    Compatible servers omit either the finish reason or `[DONE]`, and the SDK does not report the latter.
+    An OpenAI-compatible server may mark the end with only a finish reason or only `[DONE]`. The SDK hides
+    `[DONE]`, so this function inspects the raw bytes.
     """
     read = response.aiter_bytes
 

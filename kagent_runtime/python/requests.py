@@ -29,7 +29,7 @@ class ModelCaller:
 
     Attributes:
         show: Receives each piece of a response's text as it arrives.
-        text: What `show` has received of the latest response.
+        text: The text of the latest response that has been passed to `show` so far.
     """
 
     model: Model

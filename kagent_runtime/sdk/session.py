@@ -171,7 +171,7 @@ class Session(ABC):
     async def call_tool(
         self, call_id: str, name: str, arguments: object, decision: Decision | None = None
     ) -> ToolResult:
-        """Run a tool call, or pause it if it needs an approval that `decision` does not give."""
+        """Run a tool call, or pause it if it needs approval and `decision` does not provide it."""
         if name not in self.tools:
             return ToolResult(f"There is no tool named `{name}`.", failed=True)
         if not isinstance(arguments, dict):

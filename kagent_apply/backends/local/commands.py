@@ -102,8 +102,8 @@ class Container:
 def read_container(manifest: bytes) -> Container:
     """Read the container of an ActorTemplate in any Substrate API version.
 
-    A variable that refers to a Secret gets a placeholder. One that points into a `systemInfo` volume is
-    omitted, because local processes lack those volumes, and a missing CA bundle would break TLS.
+    A variable that refers to a Secret gets a placeholder. A variable that points into a `systemInfo` volume
+    is omitted, because local processes lack those volumes, and a missing CA bundle would break TLS.
 
     Raises:
         DriverRejectedError: The manifest is invalid, or has several containers.

@@ -139,7 +139,7 @@ class Directories:
         return self.root / "snapshots" / name
 
     def _read_snapshot(self, name: str) -> dict[str, str]:
-        """Return the content of `snapshot.json`, or nothing if the file is missing or damaged."""
+        """Return the content of `snapshot.json`, or an empty result if it is missing or damaged."""
         try:
             return dict(json.loads((self._snapshot(name) / "snapshot.json").read_bytes()))
         except (FileNotFoundError, ValueError):

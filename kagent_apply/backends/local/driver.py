@@ -171,20 +171,20 @@ class LocalDriver:
             return found or self._directories.create_actor(name, member.actor_template, None)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Remember what `resume` must run. The member's egress rules are not enforced."""
+        """Record the ActorTemplate that `resume` will start. Egress rules are not enforced locally."""
         with self._lock(actor.name, timeout):
             self._require(actor)
             self._members[actor.name] = member
         return actor
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Start the member that was passed to `restrict`. Return the actor as RUNNING or CRASHED."""
+        """Start an actor from the template that `restrict` recorded. Return it as RUNNING or CRASHED."""
         self._require(actor)
         route = self._start(actor, self._members[actor.name], timeout)
         return replace(actor, state=ActorState.RUNNING if route else ActorState.CRASHED)
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start an actor if needed. Return its route and False, because a crash loses no local data."""
+        """Start an actor if needed. Return `(route, False)`: a local actor never loses state in a crash."""
         if route := self._start(actor, member, timeout):
             return route, False
         hint = f"read `{self._directories.log(actor.name)}` on the server"
@@ -248,7 +248,7 @@ class LocalDriver:
 
     @contextmanager
     def _lock(self, name: ActorName, timeout: float) -> Iterator[Deadline]:
-        """Exclude other changes to an actor, and yield the deadline for the rest of the call."""
+        """Lock an actor against concurrent changes, and yield the deadline for the rest of the call."""
         deadline = Deadline.after(timeout)
         with self._guard:
             lock = self._locks.setdefault(name, threading.Lock())
@@ -360,7 +360,7 @@ class LocalRevisions:
 
 @dataclass(slots=True)
 class Preview:
-    """Supplies `kagent-apply run` with a single revision that need not be committed, and may change."""
+    """Serves the single, uncommitted revision of `kagent-apply run`, which a reload can replace."""
 
     revision: PreparedRevision
     overrides: Overrides

@@ -27,14 +27,14 @@ _PORTABLE_OPTIONS: Final = {"model", *(option.key for option in OPTIONS if optio
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A URL that replaces an MCP server. It gets `headers`, and the server's Secrets only on request."""
+    """A URL to use instead of an MCP server. That server's Secrets are sent only if `keeps_secrets`."""
 
     url: str
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     keeps_secrets: bool = False
 
     def replace(self, server: ServerParams, *, sse: bool) -> tuple[ServerParams, bool]:
-        """Return the settings for connecting here instead of to `server`, and whether to use SSE."""
+        """Return `server`'s settings with this endpoint's URL and headers, and whether to use SSE."""
         headers = {
             name: value
             for name, value in server.headers.items()

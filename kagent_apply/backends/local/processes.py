@@ -183,7 +183,8 @@ class ProcessRunner:
     """A `Runner` that starts each actor's command in a separate process group.
 
     kagent-runtime runs in place of an image that is not in `commands`. `inherited` is the server's
-    environment, of which `build_environment` and `runtime_command` pass on a few variables.
+    environment. Actors get only the few variables that `build_environment` and `runtime_command` select from
+    it.
     """
 
     def __init__(self, directories: Directories, commands: Commands, inherited: Mapping[str, str]) -> None:
@@ -252,7 +253,7 @@ class ProcessRunner:
             raise DriverUnavailableError("the local backend is shutting down", "retry the request")
 
     def _spawn(self, name: ActorName, container: Container) -> _Process:
-        """Start an actor's process. No other code does."""
+        """Start an actor's process. This is the only method that starts one."""
         command = find_command(self._commands, container.image) or runtime_command(self._inherited)
         if unsafe := find_unsafe_variables(container, command):
             _LOGGER.warning(

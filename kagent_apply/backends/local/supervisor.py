@@ -8,9 +8,10 @@
 To start a process, the supervisor forks. The child reads a line with `{"command", "environment", "data"}`
 from the attached socket. With `"stdio": true` in that line, the rest of the stream is its stdin and stdout.
 
-If `preload` is not empty, the supervisor first imports what kagent-runtime needs for that outline of a
-configuration, and the child runs the runtime instead of executing the command. That saves most of the time
-to start. Because actors then inherit the supervisor's memory, it never reads an environment with Secrets.
+OUTLINE is an agent's configuration without its private values. If it is not empty, the supervisor first
+imports the modules that the agent needs, and the child runs kagent-runtime directly instead of executing the
+command. That saves most of the startup time. Actors inherit the supervisor's memory, so the supervisor never
+reads an environment that contains Secrets.
 
 When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
 all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
@@ -65,7 +66,7 @@ _SHUTDOWN_GRACE_SECONDS: Final = 1.0
 
 
 class RotatingLog:
-    """Appends to a file, and adds `.1` to its name when it is full."""
+    """Appends to a log file. A full file is renamed with the suffix `.1`, and a new one is started."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -168,7 +169,7 @@ def spawn(request: Mapping[str, Any], launch: int) -> ChildProcess:
 
 @cache
 def _preload(outline: str) -> bool:
-    """Import the modules that kagent-runtime needs for the outline of a configuration.
+    """Import the modules that kagent-runtime needs for an agent, given the result of `outline_config`.
 
     Return False if that fails. The runtime is then started as a command, and reports the error in its log.
     """
@@ -214,7 +215,7 @@ def _run_child(run: str, parent: int, files: tuple[int, int, int], is_preloaded:
 
 
 def _detach(parent: int) -> None:
-    """Start a session with default signal handling, and make Linux kill it if the supervisor dies."""
+    """Start a Unix session, reset signal handlers, and have Linux kill this child if the supervisor dies."""
     os.setsid()
     signal.set_wakeup_fd(-1)
     for number in (*_SERVER_SIGNALS, signal.SIGCHLD):
@@ -226,7 +227,7 @@ def _detach(parent: int) -> None:
 
 
 def _read_launch(launch: int) -> Any:
-    """Read one line of JSON from a socket, and leave what follows it for the command."""
+    """Read one line of JSON from a socket, without consuming later bytes, which are the command's stdin."""
     line = b""
     with socket.socket(fileno=os.dup(launch)) as stream:
         while not line.endswith(b"\n") and (waiting := stream.recv(_READ_BYTES, socket.MSG_PEEK)):

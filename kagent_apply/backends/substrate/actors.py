@@ -293,8 +293,8 @@ class ControlDriver:
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
         """Resume or suspend an actor, and wait until it reaches the state `goal` or crashes.
 
-        If `actor` says that this has already happened, confirm it with Substrate, because `actor` may be
-        out of date.
+        If `actor` is already in that state, confirm the state with Substrate, because `actor` may be out of
+        date.
         """
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline) if actor.state in FINAL_STATES[goal] else actor

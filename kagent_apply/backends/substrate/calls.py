@@ -111,7 +111,7 @@ class RetryBudget:
         return remaining - min(remaining * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
 
     def is_read_back_due(self) -> bool:
-        """Return whether little more than the time for checking the result of a write is left."""
+        """Return whether the remaining time is only just enough to check whether a write took effect."""
         return self.remaining() <= 2 * self._read_back_seconds
 
     def is_expired(self) -> bool:

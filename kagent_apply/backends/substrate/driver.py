@@ -181,7 +181,7 @@ class ActorUpdater(Protocol):
 
 @runtime_checkable
 class ActorOwner(Protocol):
-    """A driver whose actors other servers cannot see, even if they share its store."""
+    """A driver whose actors are private to one server, even if several servers share a database."""
 
     def owns(self, uid: str) -> bool:
         """Return whether this driver created the actor with that UID."""

@@ -165,8 +165,8 @@ class V1Driver(ControlDriver):
     def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
         """Copy a suspended actor's snapshot to a tag, and return once the copy is durable.
 
-        A tag can only start actors of the template under which its snapshot was taken. An actor that has not
-        run since it was updated is therefore resumed and suspended first.
+        A tag can only start actors that use the same ActorTemplate as the actor did when the snapshot was
+        taken. An actor that has not run since it was updated is therefore resumed and suspended first.
         """
         deadline = self._begin(timeout)
         snapshot = _newest_snapshot(self._require_message(actor, deadline))

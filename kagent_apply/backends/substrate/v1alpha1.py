@@ -54,10 +54,10 @@ class V1Alpha1Driver(ControlDriver):
         """Do nothing, because ActorTemplates are deleted through Kubernetes."""
 
     def _has_expected_version(self, deadline: RetryBudget) -> bool:
-        """Also rule out later pre-releases, which would misread requests because they renumbered fields.
+        """Check the API version, and reject later Substrate pre-releases, which renumbered request fields.
 
-        They have the same service name, but can be recognized by the method GetActorTemplate. Only its
-        status matters, so any empty message will do as the request.
+        Those releases have the same service name, but only they implement GetActorTemplate. This check needs
+        only the status of that call, so it sends an empty request.
         """
         probe = Call("GetActorTemplate", "the API version check", ateapi_june_pb2.ActorRef(), Empty)
         return not self._is_implemented(probe, deadline) and super()._has_expected_version(deadline)

@@ -57,7 +57,7 @@ class Context:
     timeout: float
 
     def script(self, root: Call | None = None, child: Call | None = None) -> None:
-        """Script the model to make the tool call `root` for the root agent, and `child` for a Shared agent.
+        """Set the tool calls that the model makes: `root` as the root agent, and `child` as a Shared agent.
 
         The model then replies with the tool's result. If no call is given or the tool is not offered, the
         model echoes the user's message.
@@ -86,7 +86,7 @@ class Context:
 
     @contextmanager
     def stalled_model(self, seconds: float, *calls: Call) -> Iterator[threading.Event]:
-        """Make the model stop in the middle of its reply until the event is set, at most for `seconds`.
+        """Pause the model in the middle of its reply, until the yielded event is set or `seconds` pass.
 
         The rest of the reply is a line of text, followed by `calls`.
         """
@@ -191,7 +191,7 @@ async def _checkpoint(context: Context) -> None:
     before, in_source, in_fork = _marker(), _marker(), _marker()
 
     async def talk(runtime: RuntimeProcess, text: str) -> list[str]:
-        """Return the conversation that each model request of one turn contained."""
+        """Run one turn, and return the conversation history that each agent sent to the model."""
         context.model.requests.clear()
         context.script(Call("researcher", {"task": text}))
         await runtime.ask(text)

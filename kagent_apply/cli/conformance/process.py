@@ -97,7 +97,7 @@ class RuntimeProcess:
             yield event
 
     async def send(self, message: Message, waiting: Task | None = None) -> Task:
-        """Start a task or answer the `waiting` one, and return it once it has ended or paused."""
+        """Start a task or answer the paused task `waiting`. Return the task once it has ended or paused."""
         task = waiting or Task()
         message.task_id = task.id or message.task_id
         async for _ in self.stream(message, task):

@@ -32,7 +32,7 @@ class McpOptions:
 
     Attributes:
         replacements: A URL, a command line or `none`, by server name.
-        environment: The further variables that commands get.
+        environment: Extra environment variables for the replacement commands.
         keep_secrets: The servers whose Secrets are also sent to the URL that replaces them.
     """
 
@@ -123,7 +123,7 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
 def describe_binding(
     server: ToolServer, entry: Mapping[str, Any], endpoints: Mapping[str, Endpoint | None], secrets: Secrets
 ) -> Iterator[str]:
-    """Yield a line for each tool that a server's entry in a runtime configuration gives to the model."""
+    """Yield a line of text for each tool that an agent's configuration allows on one MCP server."""
     replacement = endpoints.get(server.name)
     if replacement is None and server.name in endpoints:
         return
@@ -139,7 +139,7 @@ def describe_binding(
 
 
 def suggest_replacement(server: ToolServer) -> str | None:
-    """Return how to use a server whose address is in the cluster, or None if this machine can resolve it."""
+    """Return a hint for replacing a cluster-internal MCP server, or None if its host name resolves here."""
     address = urlsplit(server.url)
     if server.service is None or _resolves(address.hostname or ""):
         return None

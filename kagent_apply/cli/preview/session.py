@@ -40,7 +40,7 @@ _RECORD: Final = "conversation.json"
 
 
 class Conversation(BaseModel):
-    """What `--continue` remembers. `pair` is `namespace/harness/template`."""
+    """A saved conversation that `run --continue` can reopen. `pair` is `namespace/harness/template`."""
 
     directory: Path
     pair: str
@@ -98,7 +98,10 @@ def open_session(
     secrets_file: Path | None,
     servers: Mapping[str, Endpoint | None],
 ) -> Iterator[Session]:
-    """Serve a conversation. An existing one keeps its revision. `servers` replaces MCP servers, by name."""
+    """Start a private server for a conversation.
+
+    An existing conversation keeps its revision. `servers` has the replacements for MCP servers, by name.
+    """
     directory, agent = conversation.directory, revision.agent
     preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ, servers))
     with ExitStack() as stack:

@@ -50,7 +50,7 @@ Json = dict[str, Any]
 
 @contextmanager
 def serve_command(name: str, command: Sequence[str], environment: Mapping[str, str]) -> Iterator[Endpoint]:
-    """Run a stdio server for the duration of the block. It also ends if this process is killed.
+    """Run a stdio server for the duration of the block. The server also stops if this process is killed.
 
     Raises:
         ConfigError: The command cannot be started, exits or does not speak MCP.
@@ -68,7 +68,7 @@ def serve_command(name: str, command: Sequence[str], environment: Mapping[str, s
 
 
 class _Relay:
-    """An ASGI application for one command. If the process has ended, a new MCP session starts it again."""
+    """An ASGI relay to one stdio MCP server. If that server has exited, the next MCP session restarts it."""
 
     def __init__(self, name: str, command: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
         self.authorization = f"Bearer {secrets.token_urlsafe()}"  # Other users can reach a loopback port.

@@ -96,7 +96,7 @@ class Workspace:
         )
 
     def revision(self, pair: str) -> PreparedRevision:
-        """Return an agent's revision with the files of its skills. Unknown `skills` are added to it."""
+        """Return an agent's revision with its skills' files, adding any skill that only `self.skills` has."""
         from kagent_apply.revisions.skills import pack_skills
         from kagent_apply.revisions.verified import prepare_revision
         from kagent_runtime import ENGINES

@@ -60,8 +60,9 @@ def command(
 ) -> None:
     """Run the cases in .kagent/tests on the agents' real models, with mock tools.
 
-    Only stale and failing cases run. Their transcripts are written to .kagent/transcripts.
-    Keys are read as in `run`. Exits with 1 if a case fails or is invalid, and with 2 if one cannot run.
+    A case runs only if its last result is out of date or was a failure. Transcripts are written to
+    .kagent/transcripts. API keys are read as in `run`. Exits with 1 if a case fails or is invalid, and with 2
+    if one cannot run.
     """
     from kagent_apply.cli.testing.evaluators import editor_schema  # Imported late to keep --help fast.
     from kagent_apply.cli.testing.records import is_previewed_as
@@ -130,7 +131,7 @@ def _run_cases(
     outcomes: list[Outcome],
     colored: bool,
 ) -> None:
-    """Run the cases. Save, print and add each one to `outcomes` at once, so that Ctrl-C keeps it."""
+    """Run the test cases. Save, print and append each outcome immediately, so that Ctrl-C loses none."""
     from rich.console import Console
     from rich.progress import MofNCompleteColumn, Progress
 

@@ -81,7 +81,7 @@ class ApprovalRequested(AnyEvaluator):
 
 @dataclass
 class MaxTokens(AnyEvaluator):
-    """The conversation may use this many input and output tokens, including those of sub-agents."""
+    """The conversation may use at most this many input and output tokens, including those of sub-agents."""
 
     limit: int
 

@@ -23,10 +23,10 @@ from kagent_render.manifests.toolpins import ToolPin
 
 
 class MockServers:
-    """An ASGI application with a sessionless MCP server for each pin. It serves one case at a time.
+    """An ASGI application that mocks each pinned MCP server, without sessions, for one test case at a time.
 
     Attributes:
-        pins: The pin of each server, by the name that the agent uses.
+        pins: Each server's pinned tool definitions, by the agent's name for the server.
         unmocked: The calls of the current case that no mock matched.
     """
 
@@ -36,7 +36,7 @@ class MockServers:
         self.start_case({})
 
     def start_case(self, mocks: Mapping[str, Sequence[Mock]]) -> None:
-        """Answer from `mocks`, whose keys are `TOOL` or `SERVER/TOOL`."""
+        """Start a test case that answers tool calls from `mocks`, whose keys are `TOOL` or `SERVER/TOOL`."""
         self._mocks, self._uses = mocks, Counter[tuple[str, str]]()
         self.unmocked: list[str] = []
 
@@ -80,7 +80,7 @@ class MockServers:
         return JSONResponse({"jsonrpc": "2.0", "id": message["id"], "result": result})
 
     def _choose(self, server: str, tool: str, arguments: Mapping[str, Any]) -> Mock:
-        """Return the first mock that matches. Those with the same `when` take turns, and the last repeats."""
+        """Return a call's mock. Mocks with the same `when` are used in order, and the last one repeats."""
         mocks = self._mocks.get(f"{server}/{tool}", self._mocks.get(tool, ()))
         first = next((it for it in mocks if it.when.items() <= arguments.items()), None)
         if first is None:

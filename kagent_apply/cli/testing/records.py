@@ -20,7 +20,7 @@ _MAX_RESULT_LENGTH: Final = 120
 
 
 def walk_calls(turns: Iterable[Json]) -> Iterator[Json]:
-    """Yield every call, including those of Dedicated agents. A skill's call is named as the model sees it."""
+    """Yield every call, including those of Dedicated agents. Loading a skill appears as `load_skill`."""
     for call in (call for turn in turns for call in turn["calls"]):
         yield _name_skill(call)
         yield from walk_calls([call["turn"]] if "turn" in call else ())
@@ -34,7 +34,7 @@ def _name_skill(call: Json) -> Json:
 
 
 def summarize_turn(turn: Json, redact: Callable[[str], str]) -> Json:
-    """Keep the messages and calls of a turn, without anything that differs between equal runs."""
+    """Return a turn's messages and calls, omitting details such as IDs that change on every run."""
     calls = []
     for call in map(_name_skill, turn["calls"]):
         arguments = json.dumps(call["arguments"], ensure_ascii=False, sort_keys=True)
@@ -100,13 +100,13 @@ def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str
 
 
 def is_previewed_as(pair: str, previewed: str) -> bool:
-    """Return whether `previewed` runs `pair` locally. A kagent 0.x agent gets the Harness `local`."""
+    """Return whether both names mean the same agent. Locally, a kagent 0.x agent has the Harness `local`."""
     namespace, *_, name = pair.split("/")
     return previewed in (pair, f"{namespace}/local/{name}")
 
 
 def _build_mocks(calls: Sequence[Json]) -> Json:
-    """Make a mock of each result. If a tool's calls differ in their arguments, its mocks match on them."""
+    """Build a mock from each tool result. If a tool got different arguments, its mocks match by argument."""
     by_tool = defaultdict[str, list[Json]](list)
     for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
         is_shared = any(it["name"] == call["name"] and it["server"] != call["server"] for it in calls)

@@ -59,7 +59,7 @@ class NoVerdictError(ApplyError):
 
 @dataclass(slots=True)
 class Outcome:
-    """The runs of one case. `error` says why it has no verdict."""
+    """The runs of one test case. If the case neither passed nor failed, `error` says why."""
 
     case: AgentCase
     runs: list[Transcript] = field(default_factory=list)
@@ -89,11 +89,11 @@ class AgentRunner:
 
     @property
     def replaces_model(self) -> bool:
-        """Whether the cases run on another model than the configured ones."""
+        """Whether the test cases run on a model other than the agent's configured one."""
         return bool(self._model) and self._models != [self._model]
 
     def validate(self, case: AgentCase) -> Iterator[Diagnostic]:
-        """Report unpinned servers, and the evaluators and tools in a case that do not exist."""
+        """Report MCP servers that have no pin, and any unknown evaluator or tool that a test case names."""
         for name in sorted(self._servers.keys() - self._mocks.pins.keys()):
             message = f"the MCP server `{name}` has no pin, so it cannot be mocked"
             yield case.error(("name",), message, f"run `kagent-apply tools pin {name}`")
@@ -134,7 +134,7 @@ class AgentRunner:
                 yield session
 
     def run(self, session: Session, outcome: Outcome) -> None:
-        """Run a case once, and add the run to `outcome`. Raise ApplyError if there is no verdict."""
+        """Run a case once, and add the run to `outcome`. Raise ApplyError if it can neither pass nor fail."""
         case, start = outcome.case, time.monotonic()
         self._mocks.start_case(case.spec.inputs.tools)
         turns = self._converse(session, case.spec.inputs)
@@ -176,7 +176,7 @@ class AgentRunner:
         outcome.runs.append(transcript)
 
     def _converse(self, session: Session, inputs: CaseInputs) -> list[Json]:
-        """Send the messages to a new instance, until a turn does not complete. Return the turns."""
+        """Send the messages to a new instance and return the turns. Stop at the first incomplete turn."""
         client, agent, turns = session.client, self._revision.agent, []
         created = client.create(agent.namespace, harness=agent.harness, template=agent.agent_template)
         instance = agent.namespace, created.id

@@ -1,8 +1,8 @@
 """Log setup, formatting, redaction and deduplication.
 
 Every record, including those from libraries, passes through `sanitize_record`, which removes credentials and
-limits its size. Of an exception's message, only the first line is logged, because libraries quote requests
-and SQL parameters below it.
+limits its size. Only the first line of an exception's message is logged, because libraries quote requests and
+SQL parameters on later lines.
 """
 
 from __future__ import annotations

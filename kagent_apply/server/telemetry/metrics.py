@@ -163,7 +163,7 @@ class Metrics:
         self._get_series(self._drift, agent.namespace, agent.agent_template, self._limit_label(server)).inc()
 
     def _limit_label(self, value: str) -> str:
-        """Return a label value that an actor reported, or `other` if there have been too many."""
+        """Return a label value from an actor, or `other` if there are already too many distinct values."""
         if len(self._reported) < _MAX_REPORTED_LABELS:
             self._reported.add(value[:128])
         return value if not value or value in self._reported else "other"
@@ -299,9 +299,9 @@ class PairMetrics(Collector):
 def pair_state(pair: PairStatus) -> str:
     """Classify a pair as `serving`, `behind` or `not_serving`.
 
-    `not_serving` means that no revision is available for new instances. `behind` means that one is, but it
-    differs from the committed revision or the pair has a problem. For example, the newest commit may have
-    made the manifests invalid without changing the lock.
+    `not_serving` means that no revision is available for new instances. `behind` means that a revision is
+    available, but it differs from the committed one or the agent has a problem. For example, the newest
+    commit may have made the manifests invalid without changing the lock.
     """
     if not pair.serving:
         return "not_serving"
