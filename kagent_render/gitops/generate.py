@@ -90,7 +90,7 @@ def generate_objects(options: RunOptions) -> GenerateResult:
             # Argo CD may give the plugin an incomplete `.git` directory.
             root = dataclasses.replace(root, repository=None)  # noqa: PLW2901
         with translate_output_errors(root):
-            report = check_root(root, options, no_progress)
+            report = check_root(root, options, no_progress, deploying=True)
         reports.append(report)
         objects += _committed_objects(report.run) if report.run is not None else ()
     objects.sort(key=lambda entry: entry.identity)

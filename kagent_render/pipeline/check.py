@@ -76,8 +76,11 @@ class RootRun:
         return dataclasses.replace(self, drift=drift)
 
 
-def check_root(root: Root, options: RunOptions, progress: Progress) -> RootReport:
-    """Plan a project's output, and report how its rendered files differ from the plan."""
+def check_root(root: Root, options: RunOptions, progress: Progress, *, deploying: bool = False) -> RootReport:
+    """Plan a project's output, and report how its rendered files differ from the plan.
+
+    Set `deploying` if the output is about to be applied to a cluster.
+    """
     config = root.config
     if config is None:
         return RootReport(root, (), root.diagnostics, ())
@@ -86,7 +89,8 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> RootRepor
     with open_output(root, config.output) as output:
         run = plan_and_compare(root, options, preparation, agents, output)
     # The local backend pulls no images, so a placeholder matters only in the checks before a deployment.
-    placeholders = find_placeholder_images(config, preparation) if options.strict or options.refresh else ()
+    needs_images = deploying or options.strict or options.refresh
+    placeholders = find_placeholder_images(config, preparation) if needs_images else ()
     diagnostics = [
         *root.diagnostics,
         *escalate_warnings(placeholders, strict=options.strict),

@@ -37,7 +37,8 @@ def test_example_renders_without_warnings(tmp_path: Path) -> None:
     assert run("check", "--frozen", "-o", "json", cwd=tmp_path).json["diagnostics"] == []
     (error,) = run("check", "--strict", "-o", "json", cwd=tmp_path).errors
     assert (error["reason"], error["field"]) == ("PlaceholderDigest", "spec.workload.image")
-    assert "warning[PlaceholderDigest]" in run("verify", cwd=tmp_path).err
+    for command in ("verify", "generate"):
+        assert "warning[PlaceholderDigest]" in run(command, cwd=tmp_path).err
 
 
 def test_lists_created_files_and_next_step(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
