@@ -12,4 +12,4 @@ spec:
       location: s3://example-snapshots/agent-team
   workload:
     # A placeholder. Set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
-    image: registry.example.com/kagent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000

@@ -121,7 +121,10 @@ class _Relay:
 
     def _start_error(self, reason: str, problem: str) -> ConfigError:
         with suppress(OSError, IndexError):
-            problem += f": {self._log.read_text(errors='replace').strip().splitlines()[-1][:300]}"
+            lines = self._log.read_text(errors="replace").strip().splitlines()
+            # The error is often followed by indented usage text or a stack trace.
+            errors = [it for it in lines if "error" in it.lower() and not it[0].isspace()]
+            problem += f": {(errors or lines)[-1][:300]}"
         for value in self._environment.values():
             problem = (
                 problem.replace(value, "[redacted]") if len(value) >= 8 and "/" not in value else problem

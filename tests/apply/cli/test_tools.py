@@ -191,6 +191,10 @@ def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path
             ["--mcp", "cluster=sh -c 'echo No config. >&2; exit 3'"],
             "status 3: No config. (MCP_COMMAND_EXITED)",
         ),
+        (
+            ["--mcp", "cluster=sh -c 'printf \"Error: no context\\nUsage:\\n  --on-error\" >&2'"],
+            "status 0: Error: no context (MCP_COMMAND_EXITED)",
+        ),
         (["--mcp", "cluster=echo hello"], "(MCP_COMMAND_INVALID_OUTPUT)"),
         (["--mcp", "cluster=http://127.0.0.1:1/mcp"], "(MCP_SERVER_FAILED)"),
         (["clustre"], "(MCP_SERVER_UNKNOWN)\n  hint: did you mean `cluster`?"),

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4478ee3bb4c5ae0de324cdbdab16139e627f29bd8271be702899933800b4f10a
+  revision: sha256:2221079f049c582beef795e86e0e93ccdf109382802335d11a3a48454119998f
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -19,12 +19,12 @@ spec:
     apiVersion: api.kagent.dev/v1alpha3
     name: runtime
     variant: kagent
-    image: registry.example.com/kagent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:41d93ff1ff1e3f5fd7285cf65d750f5f63761bb33911c65e7ae7daeecf47a340
+    image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:fb921f8799f3cd67accfbeec4f5f6b5c41c1a48f8249430c19396c797380d8a1
     fields:
       kagent: 44136fa355b3
       substrate: ed3007a4a829
-      workload: 05ae373fa88c
+      workload: 9c49752f9acc
   templates:
   - path: ""
     name: assistant
@@ -124,6 +124,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: assistant-runtime-f28788b6de81
-    specDigest: sha256:a98b156fe5e8cf2a2b170291c59d35d780ffc49824c890099f89ad7f560535b0
-    manifest: actortemplates/assistant-runtime-f28788b6de81.yaml
+    actorTemplate: assistant-runtime-fab542154f66
+    specDigest: sha256:5a80eeeee19e208513e6220eb7dbc8c447150d890c60731b9318ef8d9c5e9539
+    manifest: actortemplates/assistant-runtime-fab542154f66.yaml

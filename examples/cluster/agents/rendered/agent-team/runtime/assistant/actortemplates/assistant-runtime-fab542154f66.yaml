@@ -1,19 +1,19 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-f28788b6de81
+  name: assistant-runtime-fab542154f66
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-f28788b6de81
+    name: assistant-runtime-fab542154f66
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
       kagent.dev/worker-pool-namespace: agent-team
   containers:
   - name: kagent
-    image: registry.example.com/kagent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
