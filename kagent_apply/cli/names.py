@@ -30,9 +30,7 @@ def choose_agent(name: str, pairs: Sequence[str]) -> str:
     if matches:
         message = f"`{name}` matches {len(matches)} agents" if name else f"there are {len(matches)} agents"
         raise ConfigError(message, _format_choices(shorten_names(matches)))
-    hint = _format_choices(shorten_names(pairs))
-    if not pairs:
-        hint = "check the namespace, and run `kagent-render check`"
+    hint = _format_choices(shorten_names(pairs)) if pairs else "run `kagent-render check`"
     raise ConfigError(f"there is no agent named `{printable(name)}`" if name else "there are no agents", hint)
 
 
@@ -50,6 +48,11 @@ def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
     """
     if name.count("/") != 2:
         pairs = client.list_revisions(namespace).pairs
+        if not pairs:
+            raise ConfigError(
+                "the server has no agents that you may list",
+                "check the namespace, your groups in the server's `--policy`, and `kagent-apply doctor`",
+            )
         name = choose_agent(name, [f"{it.namespace}/{it.harness}/{it.agent_template}" for it in pairs])
     return name.split("/")
 

@@ -107,7 +107,9 @@ class Rejected:
     hint: str
 
 
-INVALID_TOKEN = Rejected("the bearer token is not valid", "retry with a new token")
+INVALID_TOKEN = Rejected(
+    "the bearer token is not valid", "get a new token, and check its issuer and audience"
+)
 """The rejection for a bad token. It is vague, so that an attacker cannot tell which check failed."""
 
 EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token")

@@ -168,6 +168,7 @@ def test_create_stops_retrying_at_timeout(monkeypatch: pytest.MonkeyPatch) -> No
 ERRORS = {
     "unknown-instance": (("get", *IN, uuid(7)), 1),
     "invalid-id": (("get", *IN, f"x{uuid(7)[1:]}"), 1),
+    "no-agents": (("create", "-n", "empty", "triage"), 2),
     "short-id": (("get", *IN, "7"), 1),
     "no-namespace": (("share", "revoke", uuid(7)), 2),
     "missing-token": (("list", *IN, "--token-file", "/nowhere"), 2),
