@@ -33,8 +33,8 @@ class ToolCall:
     """A tool call that must not run until the user approves it.
 
     Attributes:
-        call_id: The engine's own ID for the call. It has no fixed format.
-        agent: The Shared agent that made the call. Empty for the actor's main agent.
+        call_id: The ID that the model or its SDK gave the call. It has no fixed format.
+        agent: The Shared agent that made the call. Empty for the actor's top agent.
         id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
             answer must not approve a newer call.
         server: The name of the tool's MCP server.

@@ -100,9 +100,9 @@ class ServerConfig(_Strict):
     tools: list[str] = []
     require_approval: bool = False
     pin: str = ""
-    """The digest of the definitions that the model gets instead of the server's own."""
+    """The digest of the pinned tool definitions, which the model gets instead of the server's live ones."""
     pin_is_complete: bool = False
-    """Whether `tools` lists the whole pin, so that any other tool is new."""
+    """Whether `tools` lists every pinned tool, so that any other tool on the server must be new."""
 
 
 class OutputConfig(_Strict):
@@ -115,7 +115,7 @@ class OutputConfig(_Strict):
 class SkillConfig(_Strict):
     """A skill's name and the digest of its files.
 
-    The runtime ignores the download location in `source`, because the gateway uploads the files to the actor.
+    The runtime ignores the download location in `source`, because kagent-apply uploads the files.
     """
 
     name: str
@@ -165,7 +165,7 @@ class AgentConfig(_Strict):
     session_db_url: str = ""
 
     def skill_names(self) -> dict[str, str]:
-        """Return the names of the skills and pins of this agent and its Shared agents, by digest."""
+        """Map each digest to its name, for the skills and tool pins of this agent and its Shared agents."""
         members = list(self.members())
         servers = (server for it in members for server in (*it.http_tools, *it.sse_tools))
         pins = {server.pin: f"tools of {server.name}" for server in servers if server.pin}

@@ -50,7 +50,7 @@ class Turn:
         directory: Where the actor saves its conversation. The files must still work if copied elsewhere.
         write: Appends text to the reply.
         report: Tells the client that a call to a tool, skill or sub-agent has started or ended.
-        token: The member token for calling Dedicated sub-agents. It changes if another replica of
+        token: The bearer token for calling Dedicated sub-agents. It changes if another replica of
             kagent-apply takes over the task.
         decisions: If not empty, this turn continues the one that raised ApprovalRequiredError, possibly in
             another process, and `text` is empty. The engine receives each decision at most once.
@@ -97,7 +97,7 @@ class Progress:
     has_text: bool = False
 
     def take_decisions(self, agent: str) -> list[Decision]:
-        """Remove and return the user's decisions for one Shared agent. An empty name means the main agent."""
+        """Remove and return the user's decisions for one Shared agent. An empty name means the top agent."""
         own = [each for each in self.decisions if each.call.agent == agent]
         self.decisions = [each for each in self.decisions if each not in own]
         return own
@@ -117,12 +117,12 @@ class Engine(Protocol):
     """Produces an agent's replies to user messages.
 
     An implementation's constructor may only import modules and parse configuration. It runs just once,
-    without network access, before Substrate takes the golden snapshot from which every actor starts.
+    without network access, before Substrate takes the snapshot from which every actor starts.
     """
 
     @property
     def skills(self) -> Mapping[str, str]:
-        """The skills that the agent needs the gateway to upload, as a mapping from digest to name."""
+        """The skills that the agent needs kagent-apply to upload, as a mapping from digest to name."""
 
     async def run(self, turn: Turn) -> None:
         """Answer a message and save the conversation. Canceling the coroutine cancels the turn.

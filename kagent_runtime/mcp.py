@@ -1,4 +1,4 @@
-"""Call MCP servers, including the gateway's endpoints for Dedicated agents."""
+"""Call MCP servers, including those through which kagent-apply exposes Dedicated sub-agents."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ MAX_RESPONSE_BYTES: Final = 16 << 20
 """The size limit for one response of an MCP server, after decompression."""
 
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
-"""A configured MCP URL with this prefix stands for a Dedicated sub-agent, whose binding path follows."""
+"""An MCP URL with this prefix stands for a Dedicated sub-agent. The rest is its path, such as `reviewer`."""
 _PLACEHOLDER: Final = re.compile(r"__KAGENT_ENV\[(KAGENT_CREDENTIAL_\w+)\]__")
 _CONNECT_SECONDS: Final = 30.0
 _CALL_SECONDS: Final = 300.0
 _GATEWAY_OUTAGE_SECONDS: Final = 90.0
-"""How long to retry a call to a Dedicated sub-agent while the gateway is unavailable.
+"""How long to retry a call to a Dedicated sub-agent while kagent-apply is unavailable.
 
-This leaves time for another replica to take over the task and send the actor a new member token.
+This leaves time for another replica to take over the task and send the actor a new bearer token.
 """
 _STATE_LOST: Final = "restarted its session, so any state from earlier calls, such as a selection, is gone"
 
@@ -98,7 +98,7 @@ class Servers:
 
 @dataclass(slots=True)
 class _KnownSession:
-    """The MCP session that a model believes is open, and the model request from which it knows that."""
+    """The MCP session that the model believes is open, and the first model request that knew about it."""
 
     identity: str
     since_request: int = 0
@@ -124,7 +124,7 @@ class _Server:
         return self._last_used.exists() and self._last_used.read_text() != self._identity()
 
     def abandon(self) -> None:
-        """Drop the connection without ending the session, which belongs to another conversation."""
+        """Drop the connection but leave the MCP session open, because it belongs to another conversation."""
         if self._session is not None:
             self._session.close(terminate=False)
 
@@ -208,7 +208,7 @@ class _Server:
         *,
         is_approved: bool,
     ) -> str:
-        """Call a tool, unless the model or the user chose the call for a session that has since been lost."""
+        """Call a tool, unless the call was requested or approved in an MCP session that has been lost."""
         for _ in range(2):
             session = await self._connect()
             if session.identity != known.identity and (is_approved or self._last_used.exists()):
@@ -467,7 +467,7 @@ def _content_text(content: types.ContentBlock) -> str:
 
 
 class _DedicatedAgent:
-    """Calls a Dedicated sub-agent through the gateway.
+    """Calls a Dedicated sub-agent through kagent-apply.
 
     Each call has an ID, so that a retry waits for the original task instead of starting a second one.
     """
@@ -504,7 +504,7 @@ class _DedicatedAgent:
         """Call `action` on a new MCP session, retrying for up to `_GATEWAY_OUTAGE_SECONDS`.
 
         With `long_running`, that period restarts whenever an established connection breaks, because proxies
-        disconnect long calls even when the gateway is healthy.
+        disconnect long calls even when kagent-apply is healthy.
         """
         last_contact = time.monotonic()
         while True:

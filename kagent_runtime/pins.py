@@ -15,7 +15,7 @@ Definition = dict[str, Any]
 
 
 def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
-    """Return pinned tool definitions by name. Raise TurnError if the gateway has not uploaded the pin."""
+    """Return pinned tool definitions by name. Raise TurnError if kagent-apply has not uploaded the pin."""
     files = read_skill(directory, digest)
     if files is None:
         hint = "send the message again, so that the server delivers a new copy"

@@ -1,4 +1,4 @@
-"""The protocol between the gateway and an actor: A2A v1 over gRPC, with event replay and skill upload.
+"""The protocol between kagent-apply and an actor: A2A v1 over gRPC, with event replay and skill upload.
 
 See docs/reference/runtimes.md. A task's first event is the Task, and its last is a terminal status update.
 A task that pauses for input continues with another Task event, whose history includes the user's answer.
@@ -34,7 +34,7 @@ NOTICES_KEY: Final = "kagent.dev/notices"
 DRIFT_KEY: Final = "kagent.dev/drifted-servers"
 """The task metadata key for the list of MCP servers whose tools differ from their pins."""
 SENDER_KEY: Final = "kagent.dev/sender"
-"""The metadata key under which the gateway records who sent the answer to a waiting task."""
+"""The metadata key under which kagent-apply records who sent the answer to a waiting task."""
 TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
 """The extension with which GetTask adds a task's turn of the transcript to its metadata, under this key."""
 REPLY_ARTIFACT: Final = "reply"
@@ -64,7 +64,7 @@ class Activity:
     Attributes:
         id: The same for the start and the end of one call.
         detail: The arguments (at the start) or the result (at the end).
-        agent: The Shared agent that made the call. Empty for the actor's main agent.
+        agent: The Shared agent that made the call. Empty for the actor's top agent.
         server: The name of a tool's MCP server.
     """
 
@@ -249,7 +249,7 @@ class ActorClient:
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
         """Stream the events of a task that was already started, skipping the first `after` events.
 
-        If `token` is set, the actor uses it as the task's member token from now on. The call fails with
+        If `token` is set, the actor uses it to call Dedicated sub-agents from now on. The call fails with
         NOT_FOUND if the actor has no record of the task, or of the answer that continued it.
         """
         request = a2a_pb2.SubscribeToTaskRequest(id=task_id)

@@ -1,4 +1,4 @@
-"""Read the API keys of model providers, and describe their errors in the same way for every engine."""
+"""Read the API keys of model providers, and describe their errors in one common format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The actor's gRPC server, which the gateway calls through `protocol.ActorClient`."""
+"""The actor's gRPC server, which kagent-apply calls through `protocol.ActorClient`."""
 
 # ruff: noqa: N802 - gRPC method names
 

@@ -1,4 +1,4 @@
-"""Save the skills that the gateway uploads to an actor, and check their digests on every read."""
+"""Save the skills that kagent-apply uploads to an actor, and check their digests on every read."""
 
 from __future__ import annotations
 

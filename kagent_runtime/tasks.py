@@ -267,10 +267,10 @@ class Actor:
     async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
 
-        Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
+        Any other running task is canceled. kagent-apply sends one task at a time, so a new task means that it
         has given up on the previous one.
 
-        `previous` is the ID of the last task in the gateway's history, or empty if there is none. The user
+        `previous` is the ID of the last task in kagent-apply's history, or empty if there is none. The user
         gets a notice if this actor has run a later task.
 
         Raises:
@@ -301,8 +301,8 @@ class Actor:
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
         """Return the event log of a current or past task, or None if this actor has no record of the task.
 
-        If the task is running, a non-empty `token` becomes its member token. If a restart interrupted the
-        task, it is marked as failed.
+        If the task is running, a non-empty `token` replaces its token for calling Dedicated sub-agents. If a
+        restart interrupted the task, it is marked as failed.
         """
         if self._run is not None and self._run.log.ids[0] == task_id:
             if token and self._run.log.running:

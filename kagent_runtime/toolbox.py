@@ -1,4 +1,4 @@
-"""Collect an agent's tools for one turn, with names and schemas that every provider and engine accepts."""
+"""Collect an agent's tools for one turn, with names and schemas that all providers and both CLIs accept."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def _adapt(tool: AgentTool, *, is_unique: bool) -> tuple[str, AgentTool]:
 
 
 def _find_properties(branch: Any, root: dict[str, Any]) -> dict[str, Any]:
-    """Return the properties that a branch of the top-level schema declares, without their constraints."""
+    """Return the properties that one alternative of the top-level schema declares, without constraints."""
     name = str(branch.get("$ref", "")).rpartition("/")[2] if isinstance(branch, dict) else ""
     branch = root.get("$defs", {}).get(name) or root.get("definitions", {}).get(name) or branch
     return {key: {} for key in branch.get("properties", {})} if isinstance(branch, dict) else {}

@@ -76,7 +76,7 @@ class AgentTool:
         agent: str,
         approval: Decision | None,
     ) -> str:
-        """Run the tool for the Shared agent `agent`, and record the call's start and end as task events.
+        """Run the tool on behalf of `agent`, and record the call's start and end as task events.
 
         Returns:
             The result, without credentials and cut to `MAX_RESULT_LENGTH`.

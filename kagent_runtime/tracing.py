@@ -1,4 +1,4 @@
-"""Continue the gateway's trace in an actor. Spans follow OpenTelemetry's GenAI conventions, without content.
+"""Continue kagent-apply's trace in an actor. Spans follow OpenTelemetry's GenAI conventions, without content.
 
 Spans are exported only if the actor's environment has an OTLP endpoint. The trace context reaches models and
 MCP servers either way.

@@ -12,7 +12,7 @@ EXTENSION: Final = "https://kagent.dev/extensions/usage/v1"
 """The extension's URI, which is also the key in the metadata of a task and of its last status update."""
 
 COUNTS: Final = ("inputTokens", "outputTokens", "reasoningTokens", "cachedInputTokens", "totalTokens")
-"""`outputTokens` excludes reasoning. `cachedInputTokens` is part of `inputTokens`."""
+"""The token counters. `outputTokens` excludes reasoning. `cachedInputTokens` is part of `inputTokens`."""
 
 
 class Usage:

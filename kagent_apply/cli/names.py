@@ -22,7 +22,7 @@ _UUID_GROUPS: Final = [8, 4, 4, 4, 12]
 def choose_agent(name: str, pairs: Sequence[str]) -> str:
     """Return the one `namespace/harness/template` in `pairs` that a full or short agent name matches.
 
-    An empty `name` matches every pair. Raises `ConfigError` unless there is exactly one match.
+    An empty `name` matches every agent. Raises `ConfigError` unless there is exactly one match.
     """
     matches = [pair for pair in pairs if not name or matches_agent(name, pair)]
     if len(matches) == 1:
@@ -90,7 +90,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
 
 
 def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
-    """Do the same as `resolve_instance`, but also accept the ID of a deleted instance with checkpoints."""
+    """Do the same as `resolve_instance`, but also accept a deleted instance that still has checkpoints."""
     saved = {(it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints}
     return _match_one(name, saved, "instances") or resolve_instance(client, namespace, name)
 

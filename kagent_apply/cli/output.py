@@ -52,7 +52,7 @@ def format_instances(
     namespaces: bool = False,
     notes: Mapping[str, str] | None = None,
 ) -> str:
-    """Format a table of instances, with optional CREATOR and NAMESPACE columns, and `notes` by ID."""
+    """Format a table of instances, optionally with CREATOR and NAMESPACE columns. `notes` is keyed by ID."""
     headers = ["ID", "HARNESS", "AGENT", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
     rows = [_instance_row(instance, now, creators=creators) for instance in instances]
     if notes:
@@ -201,9 +201,9 @@ def format_share(share: api.AgentInstanceShare, token: str, now: datetime, scree
 
 
 def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
-    """Format a table of pairs and their revisions.
+    """Format a table of agents and their revisions.
 
-    On a terminal, each pair's error message goes below the table instead of in a column, because it can be
+    On a terminal, each agent's error message goes below the table instead of in a column, because it can be
     long.
     """
     headers = ["NAMESPACE", "HARNESS", "AGENT", "SERVING", "COMMITTED", "COMMIT", "PROBLEM"]

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def find_outdated(client: Client, namespace: str, instances: Iterable[AgentInstance]) -> dict[str, str]:
-    """Return `outdated` or `removed`, by ID, for the instances that are not on the current revision.
+    """Find the instances that are not on the current revision, and map each ID to `outdated` or `removed`.
 
     No agent counts as removed while the server cannot read the Git ref or the cluster.
     """

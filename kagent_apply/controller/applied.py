@@ -1,6 +1,6 @@
 """Read and verify the PreparedRevisions that Argo CD or Flux applied to the cluster.
 
-The objects are turned back into the files that kagent-render wrote, and pass the same checks as a commit.
+The objects are turned back into the files that kagent-render wrote, and checked like files in a commit.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1
 _APPLY_HINT: Final = "apply the rendered output again, without patches"
 
 Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
-"""The objects of both kinds of ActorTemplate, by namespace and name."""
+"""ActorTemplate objects from the cluster, of both supported kinds, by namespace and name."""
 
 
 @dataclass(frozen=True, slots=True)

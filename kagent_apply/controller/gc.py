@@ -125,7 +125,7 @@ class GarbageCollector:
             self._on_event(ControllerEvent(EventKind.DELETION_HELD, reason))
 
     def _find_owned(self, state: AppliedState) -> Iterator[tuple[_Template, Callable[[], None]]]:
-        """Yield each ActorTemplate of this service's agents, with a function that deletes it."""
+        """Yield each ActorTemplate that belongs to this server's agents, with a function that deletes it."""
         for (namespace, name), value in state.templates.get(ACTOR_TEMPLATES, {}).items():
             agent = find_owner(value)
             if agent is not None and (agent in self._agents or namespace in self._exclusive_namespaces):
@@ -160,7 +160,7 @@ class GarbageCollector:
 
 
 def find_owner(value: Object) -> AgentName | None:
-    """Return the agent that kagent-render generated an ActorTemplate object for, and protected from pruning.
+    """Return the agent that an ActorTemplate belongs to, if kagent-render made it and disabled its pruning.
 
     Return None for any other object. See docs/design/decisions.md.
     """

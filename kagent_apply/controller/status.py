@@ -96,7 +96,7 @@ class StatusWriter:
             self._reported[uid] = verdict
 
     def write_harnesses(self, revisions: Iterable[AppliedRevision]) -> None:
-        """Copy capabilities from a runtime's built-in record to the status of each Harness that uses it.
+        """Copy the capabilities of a built-in runtime to the status of each Harness that uses that runtime.
 
         Capabilities that another controller wrote are left alone.
         """
@@ -140,7 +140,7 @@ def _has_other_manager(entries: Iterable[Mapping[str, Any]]) -> bool:
 
 
 def _status_value(record: CapabilityRecord, name: str) -> bool | int | str | list[str]:
-    """Return a capability's value from the record, or false, zero or an empty list if it is unknown."""
+    """Return a runtime's declared value for a capability, or false, zero or an empty list if unknown."""
     value = record.capability(name).value
     if CAPABILITY_TYPES[name] == FLAG:
         return value is True

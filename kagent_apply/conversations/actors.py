@@ -62,12 +62,12 @@ class ActorConnection:
 class Actors:
     """Connects to actors and suspends them. Must be used from a single event loop.
 
-    Methods select an actor by `instance` and the binding path `path`, which is empty for the root agent. They
+    Methods select an actor by `instance` and `path`, such as `reviewer/critic`, or "" for the top agent. They
     raise StoreError if the database fails, and DriverError if the actor cannot be used. Of the DriverErrors,
     only DriverUnavailableError is worth retrying.
 
     `timeout` is the number of seconds allowed for starting or suspending one actor. If `whole_instances` is
-    true, waking the root agent also wakes its Dedicated sub-agents. Otherwise root agents could occupy all
+    true, waking the top agent also wakes its Dedicated sub-agents. Otherwise top agents could occupy all
     of Substrate's workers while they wait for sub-agents that cannot get one.
     """
 
@@ -200,7 +200,7 @@ class Actors:
 
 
 def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor]:
-    """Return the actors of an instance's Dedicated sub-agents by binding path, each before its parent.
+    """Return the actors of an instance's Dedicated sub-agents by sub-agent path, each before its parent.
 
     Missing and crashed actors are left out. The next call to such a sub-agent reports or restarts it.
     """

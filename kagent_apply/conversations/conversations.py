@@ -1,4 +1,4 @@
-"""Send messages to the members of an instance and read their tasks. See docs/design/conversations.md."""
+"""Send messages to an instance's agents and read their tasks. See docs/design/conversations.md."""
 
 from __future__ import annotations
 
@@ -58,9 +58,9 @@ _MAX_PAGE_BYTES: Final = 3 << 20
 class Conversations:
     """Sends messages to instances, and reads and cancels their tasks. Use it from one event loop.
 
-    This class does not check permissions, so the calling code must. In each method, `path` is the binding
-    path of the member to talk to, and is empty for the root agent. Methods raise ConversationError for a
-    rejected request and StoreError for a database failure.
+    This class does not check permissions, so the calling code must. In each method, `path` names the
+    sub-agent to talk to, such as `reviewer/critic`, and is empty for the top agent. Methods raise
+    ConversationError for a rejected request and StoreError for a database failure.
     """
 
     def __init__(
@@ -196,7 +196,7 @@ class Conversations:
         return await asyncio.to_thread(lambda: self._build(instance, self._find(instance, path, task_id)))
 
     async def describe(self, instance: Instance, task_id: str) -> dict[str, Any]:
-        """Return a task of the root agent as a turn of a transcript."""
+        """Return a task of the top agent as a turn of a transcript."""
         return await asyncio.to_thread(lambda: describe_turn(self._tasks, self._find(instance, "", task_id)))
 
     async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
@@ -226,7 +226,7 @@ class Conversations:
         return await asyncio.to_thread(self._list, instance, path, request, matching)
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
-        """Return a member's A2A agent card (its name, description and skills) from its ActorTemplate."""
+        """Return an agent's A2A agent card (its name, description and skills) from its ActorTemplate."""
 
         def read() -> AgentCard:
             revision = self._store.revision(instance.agent, instance.revision)

@@ -20,7 +20,7 @@ _STATUSES: Final = {
 
 
 class ConversationError(ApplyError):
-    """The gateway rejected a request about a message or task. `status` names the gRPC status to return."""
+    """The server rejected a request about a message or task. `status` names the gRPC status to return."""
 
     hint: str
 

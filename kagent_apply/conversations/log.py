@@ -30,7 +30,10 @@ _MAX_BATCH_TASKS: Final = 10_000
 T = TypeVar("T")
 
 TaskCallback = Callable[[Instance, str, Task], None]
-"""Receives a task that has ended, with its instance and its agent's binding path, on any thread."""
+"""Called when a task ends, with the instance, the path of the agent that ran the task and the task.
+
+A path looks like `reviewer/critic`. The callback may be called from any thread.
+"""
 
 
 @dataclass(eq=False, slots=True)

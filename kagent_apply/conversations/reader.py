@@ -85,7 +85,7 @@ class TaskLimits:
 
     Attributes:
         idle_timeout: How long an actor may have no task before it is suspended. 0 means never suspend.
-        whole_instances: Whether to keep idle sub-agents running until their root agent is idle too.
+        whole_instances: Whether to keep idle sub-agents running until their top agent is idle too.
         lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.

@@ -1,7 +1,7 @@
 """Serve each Dedicated sub-agent to its parent agent as an MCP server with one tool, `invoke(task)`.
 
-The URL is `/mcp/<binding path>`. The calling agent authenticates with a bearer token (its member token) that
-is valid only for its current task. Requests are stateless, so any replica can serve one. See
+The URL is `/mcp/PATH`, such as `/mcp/reviewer/critic`. The calling agent authenticates with a bearer token
+that is valid only for its current task. Requests are stateless, so any replica can serve one. See
 docs/design/conversations.md.
 """
 
@@ -69,7 +69,7 @@ def tools_app(conversations: Conversations) -> ASGIApp:
 
 
 async def _route(conversations: Conversations, request: Request) -> ASGIApp:
-    """Check that a request's member token allows calling the sub-agent in its URL.
+    """Check that a request's bearer token allows calling the sub-agent in its URL.
 
     Return the ASGI application that handles the call, or an error response. The request body is not read.
     """
@@ -93,10 +93,10 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
 
 
 def _parent_member(instance: Instance, path: str) -> str | None:
-    """Return the binding path of the member that calls the Dedicated agent at `path`.
+    """Return the path of the agent whose sandbox calls the Dedicated sub-agent at `path`.
 
-    For `reviewer/critic`, this is `reviewer` if the reviewer is Dedicated, and "" (the root) if it is
-    Shared. Return None if `path` is the root or is unknown.
+    For `reviewer/critic`, this is `reviewer` if the reviewer is Dedicated, and "" (the top agent) if it is
+    Shared. Return None if `path` is empty or is unknown.
     """
     paths = {member.path for member in instance.members}
     if not path or path not in paths:

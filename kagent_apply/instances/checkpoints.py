@@ -41,7 +41,7 @@ _DELETE_SECONDS: Final = 30.0
 """The time limit for deleting the snapshots of one checkpoint."""
 
 _LATE_SNAPSHOT_SECONDS: Final = 30.0
-"""How long to keep repeating the deletion of a failed checkpoint's snapshots.
+"""How long to keep retrying the deletion of a failed checkpoint's snapshots.
 
 A request for a snapshot that timed out may reach Substrate after the first deletion.
 """
@@ -144,7 +144,7 @@ class Checkpoints:
         return checkpoint
 
     def _run(self, instance: Instance, request_id: str, waiter: Waiter) -> bool:
-        """Start a CHECKPOINT operation and wait until it ends. Return False if another request came first."""
+        """Run a CHECKPOINT operation to its end. Return False if another request kept it from starting."""
         executor, name = self._executor, instance_name(instance)
         outcome = begin(Operation.CHECKPOINT, instance.status)
         if isinstance(outcome, Rejected):
@@ -223,7 +223,7 @@ def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
 
 
 def _take_snapshots(context: StepContext, checkpoint: Checkpoint) -> dict[str, Snapshot]:
-    """Suspend all of an instance's actors, and then snapshot each one. Return the snapshots by binding path.
+    """Suspend all of an instance's actors, then snapshot each. Return the snapshots by sub-agent path.
 
     The actors stay suspended until their next task.
     """

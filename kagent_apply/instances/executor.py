@@ -224,9 +224,9 @@ class OperationExecutor:
     ) -> Instance:
         """Execute the operation's steps and return the updated instance.
 
-        The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other
-        Substrate errors are raised. Such an error also cancels the operation if this attempt began it
-        (`claimed`) and has not changed Substrate yet.
+        The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other Substrate
+        errors are raised. They also cancel the operation if this attempt began it (`claimed`) and Substrate
+        is still unchanged.
         """
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)

@@ -127,7 +127,7 @@ class HeldLease:
         self._lock = Lock()
 
     def update(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
-        """Store the instance's status and members, and extend the lease.
+        """Store the instance's status and actor list, and extend the lease.
 
         Raise LeaseLostError if another replica has modified the instance.
         """

@@ -89,7 +89,7 @@ ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
 """The outcome to report in logs and metrics for each type of failed Substrate call."""
 
 Actors = dict[str, "Actor"]
-"""Actors by member path."""
+"""An instance's actors by sub-agent path, such as `reviewer/critic`. The top agent's path is empty."""
 
 _FAILURE_TEXT: Final = {
     FailureReason.ACTOR_MISSING: "no longer exists",
@@ -111,7 +111,7 @@ def create(context: StepContext) -> Instance:
 
 
 def suspend(context: StepContext) -> Instance:
-    """Drain the open tasks, verify that all actors exist and suspend them."""
+    """Stop the running tasks, verify that all actors exist and suspend them."""
     context.drain()
     actors = _require_actors(context)
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
@@ -134,7 +134,7 @@ def resume(context: StepContext) -> Instance:
 
 
 def delete(context: StepContext) -> Instance:
-    """Drain the open tasks, verify that the actors belong to the instance, then suspend and delete them.
+    """Stop running tasks, verify that the actors belong to the instance, then suspend and delete them.
 
     If the instance was still being created, this first waits for any CreateActor call that may be in
     flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted anyway.
@@ -219,7 +219,7 @@ class StepContext:
         return self.drivers(self.revision.target)
 
     def prepared_member(self, member: Member) -> PreparedMember:
-        """Return the ActorTemplate and egress rules for a member."""
+        """Return the ActorTemplate and egress rules for one of the instance's actors."""
         return next(prepared for prepared in self.revision.members if prepared.path == member.path)
 
     def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
@@ -277,7 +277,7 @@ class StepContext:
             self.clock.sleep(min(left, _STOP_POLL_SECONDS))
 
     def drain(self) -> None:
-        """Cancel the tasks of all members and wait until they have stopped.
+        """Cancel the tasks of all the instance's agents and wait until they have stopped.
 
         No new task can start, because an instance rejects messages while an operation is in progress.
         """
@@ -289,7 +289,7 @@ class StepContext:
             self.clock.sleep(_DRAIN_POLL_SECONDS)
 
     def record(self, members: tuple[Member, ...]) -> None:
-        """Write the members' actor UIDs and last completed steps to the store, if they changed."""
+        """Write each actor's UID and last completed step to the store, if they changed."""
         if members != self.instance.members:
             self.lease.update(self.instance.status, members)
 
@@ -306,7 +306,7 @@ class StepContext:
     def finish(self, progress: MemberProgress | None = None) -> Instance:
         """Record that the operation has ended, and release its lease.
 
-        `progress`, such as RUNNING or SUSPENDED, is stored as every member's last completed step if given.
+        `progress`, such as RUNNING or SUSPENDED, is stored as every actor's last completed step if given.
         """
         members = tuple(
             replace(member, progress=progress or member.progress) for member in self.instance.members
@@ -372,9 +372,9 @@ def _require_alive(member: Member, actor: Actor | None) -> Actor:
 def _with_progress(
     context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
 ) -> tuple[Member, ...]:
-    """Return copies of the instance's members with `progress` as their last completed step.
+    """Return copies of the instance's actor records, with `progress` as their last completed step.
 
-    A member that has no actor UID yet gets it from `actors`.
+    A record that has no actor UID yet gets it from `actors`.
     """
     return tuple(
         replace(
@@ -401,7 +401,7 @@ def _require_actors(context: StepContext) -> Actors:
 
 
 def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
-    """Make a Substrate call for a member's actor. Raise MemberFailedError if the actor is gone."""
+    """Make a Substrate call for an instance's actor. Raise MemberFailedError if the actor is gone."""
     try:
         return context.call_driver(phase, call)
     except ActorGoneError:
@@ -438,7 +438,7 @@ def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
 
 
 def describe_member(member: Member) -> str:
-    """Name a member in an error message."""
+    """Name one of an instance's actors in an error message."""
     return f"`{member.path}`" if member.path else "the top agent"
 
 
@@ -447,7 +447,7 @@ def _actor_name(context: StepContext, member: Member) -> ActorName:
 
 
 def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
-    """Return the actor if its template and UID match the member; otherwise fail the instance."""
+    """Return the actor if its template and UID match the stored ones; otherwise fail the instance."""
     expected = {
         (context.instance.agent.namespace, it)
         for it in (member.actor_template, member.previous_template)
@@ -465,12 +465,12 @@ def _has_unconfirmed_actors(context: StepContext) -> bool:
 
 
 def _leaves_first(context: StepContext) -> list[Member]:
-    """Return the instance's members with each sub-agent before its parent."""
+    """Return the instance's actor records, with each sub-agent before its parent."""
     return list(reversed(context.instance.members))
 
 
 def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
-    """Create a member's actor, or read it if the store says that it was already created.
+    """Create one of the instance's actors, or read it if the store says that it was already created.
 
     If that actor has since disappeared, return None instead of creating another.
     """

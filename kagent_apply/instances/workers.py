@@ -49,9 +49,9 @@ def start_together(
     lock, so a random delay separates their attempts.
 
     Args:
-        actors: The actors by binding path, in the order in which to start them. Updated as they start.
-        start: Starts the actor at a binding path and returns it.
-        suspend: Suspends the actor at a binding path.
+        actors: The actors by sub-agent path, in the order in which to start them. Updated as they start.
+        start: Starts the actor at a sub-agent path and returns it.
+        suspend: Suspends the actor at a sub-agent path.
         clock: The source of the random delay.
 
     Raises:

@@ -22,15 +22,15 @@ class CheckpointState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """A position in an instance's conversation, with a snapshot of each member's actor at that position.
+    """A position in an instance's conversation, with a snapshot of each of its actors at that position.
 
     `agent`, `creator`, `revision` and `labels` are those of the instance.
 
     Attributes:
         instance: The ID of the instance that was saved. It may have been deleted since.
-        snapshots: The snapshot of each member, by binding path.
-        head_task_id: The root agent's last task, or an empty string if there was none.
-        history_sequence: The number of events in the root agent's conversation.
+        snapshots: The snapshot of each actor, by sub-agent path.
+        head_task_id: The top agent's last task, or an empty string if there was none.
+        history_sequence: The number of events in the top agent's conversation.
     """
 
     id: str
@@ -49,7 +49,7 @@ class Checkpoint:
 def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Checkpoint:
     """Build the record of a new checkpoint, and choose the names of its snapshots.
 
-    The root's snapshot is named `checkpoint-<ID>`, as in kagent. Other members add their index as a suffix.
+    The top agent's snapshot is named `checkpoint-<ID>`, as in kagent. The others add an index as a suffix.
     """
     return Checkpoint(
         id=checkpoint_id,

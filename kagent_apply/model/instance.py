@@ -1,4 +1,4 @@
-"""Immutable records for instances, their members (one per actor), prepared revisions and shares."""
+"""Immutable records for instances, their actors, prepared revisions and share tokens."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Operation(IntEnum):
     CHECKPOINT = 5
     """kagent's protobuf enum has no such value, so API responses show no operation."""
     UPDATE = 6
-    """Like CHECKPOINT, it is not shown in API responses."""
+    """Like CHECKPOINT, this operation is not shown in API responses."""
 
 
 class Permission(IntEnum):
@@ -131,7 +131,7 @@ class PreparedMember:
     """Everything needed to start the actor for one sandbox of a revision.
 
     Attributes:
-        path: The binding path of the sandbox's agent, such as `reviewer/critic`. Empty for the root agent.
+        path: The sub-agent path of the sandbox's agent, such as `reviewer/critic`. Empty for the top agent.
         actor_template: The name of the ActorTemplate.
         spec_digest: The digest of the ActorTemplate's spec, as recorded in the lock.
         manifest: The content of the committed ActorTemplate file.
@@ -154,9 +154,9 @@ class PreparedMember:
 class PreparedRevision:
     """The data from an agent's lock and manifests that is needed to create an instance.
 
-    `revision` is the lock digest, `sha256:<hex>`. `labels` come from the root AgentTemplate and do not affect
-    the digest. `members` are sorted by path, so the root is first. `skills` has an archive for each skill
-    digest. It is empty in a revision read from the store, which loads skills on demand.
+    `revision` is the lock digest, `sha256:<hex>`. `labels` come from the top AgentTemplate and do not affect
+    the digest. `members` are sorted by path, so the top agent's sandbox is first. `skills` has an archive for
+    each skill digest. It is empty in a revision read from the store, which loads skills on demand.
     """
 
     agent: AgentName
@@ -168,7 +168,7 @@ class PreparedRevision:
 
 
 class MemberProgress(StrEnum):
-    """The last lifecycle step that was stored for a member. Its actor may have completed later steps."""
+    """The last lifecycle step that was stored for an actor. The actor may have completed later steps."""
 
     PLANNED = "planned"
     CREATED = "created"
@@ -243,7 +243,7 @@ class Instance:
 
     @property
     def authority(self) -> str:
-        """The gRPC `:authority` that routes a request to the root actor."""
+        """The gRPC `:authority` that routes a request to the top agent's actor."""
         return actor_authority(self.agent.namespace, self.members[0].actor)
 
 
@@ -266,9 +266,9 @@ class Share:
 
 
 def plan_members(instance_id: str, revision: PreparedRevision) -> tuple[Member, ...]:
-    """Assign an actor name to each member of a revision.
+    """Assign an actor name to each sandbox of a revision.
 
-    The root is named `ai-<instance ID>`, as in kagent. Other members add their index as a suffix.
+    The top agent's actor is named `ai-<instance ID>`, as in kagent. The others add an index as a suffix.
     """
     return tuple(
         Member(member.path, f"ai-{instance_id}" + (f"-{index}" if index else ""), member.actor_template)

@@ -64,14 +64,14 @@ MAX_RETRY_SECONDS: Final = 60.0
 """Upper limit for the exponential backoff between attempts."""
 
 OUTAGE_THRESHOLD: Final = 3
-"""After this many consecutive failures to reach Substrate, attempts for all pairs are delayed."""
+"""After this many consecutive failures to reach Substrate, attempts for all agents are delayed."""
 
 _URL_OR_ADDRESS: Final = re.compile(r"[^/:]+:")
 _FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
 
 
 class RevisionIndex:
-    """Tracks which revision of each pair new instances should use.
+    """Tracks which revision of each agent new instances should use.
 
     That is the latest valid revision whose ActorTemplates are ready in Substrate. Until the source (a Git ref
     or a cluster) has been read, revisions from the on-disk cache are used.
@@ -134,12 +134,12 @@ class RevisionIndex:
         )
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the status of each pair, sorted by name and optionally filtered by namespace."""
+        """Return the status of each agent, sorted by name and optionally filtered by namespace."""
         chosen = [it.status for agent, it in self._view.pairs.items() if namespace in (None, agent.namespace)]
         return sorted(chosen, key=attrgetter("agent.namespace", "agent.harness", "agent.agent_template"))
 
     def is_rejected(self, agent: AgentName) -> bool:
-        """Return whether an agent's latest revision is unusable until its files are changed."""
+        """Return whether an agent's latest revision is unusable, and will stay so until its files change."""
         pair = self._view.pairs.get(agent)
         return pair is not None and not pair.pending
 
@@ -229,7 +229,7 @@ class RevisionIndex:
         self._reporter.report_ref_problem(problem)
 
     def _apply_snapshot(self, snapshot: CommitSnapshot) -> None:
-        """Switch to the pairs that were just read from a commit, and stop serving those that were removed."""
+        """Switch to the agents just read from a commit, and stop serving those that were removed."""
         before, is_new = self._view, snapshot.commit != self._snapshot.commit
         self._snapshot = snapshot
         for agent, served in list(self._served.items()):
@@ -266,7 +266,7 @@ class RevisionIndex:
                 return
 
     def _promote(self, found: PairEntry) -> None:
-        """Use a pair's latest valid revision for new instances, if its ActorTemplates are ready.
+        """Use an agent's latest valid revision for new instances, if its ActorTemplates are ready.
 
         The revision in use is replaced even if the digest is the same, because the AgentTemplate's labels
         can change without affecting the digest.
@@ -351,10 +351,10 @@ class ReadinessTracker:
         return attempt if attempt is not None and attempt.revision == revision else None
 
     def prepare_due(self, wanted: Mapping[AgentName, PreparedRevision], commit: str) -> Iterator[AgentName]:
-        """Try to make the `wanted` revisions ready in Substrate, and yield each pair when its attempt ends.
+        """Try to make the `wanted` revisions ready in Substrate, and yield each agent as its attempt ends.
 
         A revision is skipped until its retry delay has passed or, if it was rejected, until the commit
-        changes. Earlier attempts for pairs that are not in `wanted` are forgotten.
+        changes. Earlier attempts for agents that are not in `wanted` are forgotten.
         """
         self._attempts = {agent: attempt for agent, attempt in self._attempts.items() if agent in wanted}
         now = self._clock()

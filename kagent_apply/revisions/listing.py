@@ -1,4 +1,4 @@
-"""Find the pairs in a commit by following the kustomizations in each project's output directory."""
+"""Find the agents in a commit by following the kustomizations in each project's output directory."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ A small commit can describe a huge directory tree by referring to the same subtr
 """
 
 MAX_PAIRS: Final = 50_000
-"""Maximum number of pairs in a commit."""
+"""Maximum number of agents in a commit."""
 
 _DEFAULT_OUTPUT: Final = "rendered"
 _MAX_NAME_LENGTH: Final = 1024
@@ -124,7 +124,7 @@ class TreeCache:
 
 @dataclass(frozen=True, slots=True)
 class PairLocation:
-    """A pair's project root and directory in a commit. `tree` is None if the directory is missing."""
+    """The location of an agent's rendered directory in a commit. `tree` is None if it is missing."""
 
     agent: AgentName
     root: str
@@ -144,7 +144,7 @@ class Scope:
     recursive: bool = False
 
     def covers(self, agent: AgentName, root: str) -> bool:
-        """Return whether a pair in the project at `root` falls within this scope."""
+        """Return whether an agent in the project at `root` falls within this scope."""
         if self.namespace not in ("", agent.namespace):
             return False
         return root == self.root or (self.recursive and (not self.root or root.startswith(f"{self.root}/")))
@@ -152,12 +152,12 @@ class Scope:
 
 @dataclass(slots=True)
 class Listing:
-    """The result of searching a commit for rendered pairs.
+    """The result of searching a commit for rendered agents.
 
     Attributes:
         tree: The ID of the commit's root Git tree.
-        locations: Each pair's directories. There are several if more than one project renders the pair.
-        broken: The error for each project or namespace whose list of pairs could not be read.
+        locations: Each agent's directories. There are several if more than one project renders the agent.
+        broken: The error for each project or namespace whose list of agents could not be read.
         transient: Whether an error came from an unreadable Git object, so that a retry may succeed.
         skipped: An explanation for each project whose agents are run by kagent's controller.
     """
@@ -169,7 +169,7 @@ class Listing:
     skipped: list[str] = field(default_factory=list)
 
     def problem(self, agent: AgentName, root: str) -> str | None:
-        """Return the error that prevented listing the pair's project or namespace, if any."""
+        """Return the error that prevented listing the agent's project or namespace, if any."""
         return next((text for scope, text in self.broken.items() if scope.covers(agent, root)), None)
 
 
@@ -183,7 +183,7 @@ class _Output:
 
 
 class PairLister:
-    """Lists the pairs in commits, caching parsed files by blob ID. `root` selects a single project."""
+    """Lists the agents in commits, caching parsed files by blob ID. `root` selects a single project."""
 
     def __init__(self, trees: TreeCache, root: str | None = None) -> None:
         self._root = root
@@ -197,7 +197,7 @@ class PairLister:
         self._lists.evict_unused()
 
     def list_pairs(self, commit: Commit) -> Listing:
-        """List the pairs in a commit. Raise RefError if the repository is unreachable."""
+        """List the agents in a commit. Raise RefError if the repository is unreachable."""
         listing = Listing(commit.tree)
         outputs = list(self._find_outputs(commit, listing))
         self._prefetch((output.tree, KUSTOMIZATION) for output in outputs)
@@ -298,7 +298,7 @@ class PairLister:
         return self._lists.get(blob, lambda: _parse_resources(location, self._trees.blob(blob)))
 
     def _has_lock(self, tree: str) -> bool:
-        """Return whether an output directory contains the lock of any pair.
+        """Return whether an output directory contains the lock of any agent.
 
         Locks that were rendered for AgentPlugins do not count.
         """

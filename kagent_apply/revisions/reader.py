@@ -1,4 +1,4 @@
-"""Read and verify every pair in a commit, falling back to earlier commits for invalid pairs."""
+"""Read and verify every agent in a commit, falling back to earlier commits for invalid agents."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _MANIFESTS: Final = "actortemplates"
 
 @dataclass(frozen=True, slots=True)
 class InvalidPair:
-    """The reason a pair's files are unusable. `transient` is true if a retry may help."""
+    """The reason an agent's files are unusable. `transient` is true if a retry may help."""
 
     problem: str
     transient: bool = False
@@ -41,14 +41,14 @@ class InvalidPair:
 
 @dataclass(frozen=True, slots=True)
 class PairEntry:
-    """The result of reading one pair from a commit.
+    """The result of reading one agent from a commit.
 
     Attributes:
-        root: The root directory of the pair's project.
-        committed: The revision digest in this commit, or empty if the pair's files are invalid.
+        root: The root directory of the agent's project.
+        committed: The revision digest in this commit, or empty if the agent's files are invalid.
         candidate: The latest valid revision, possibly from an earlier commit.
-        problem: Why the pair's files are invalid in this commit.
-        withdrawn: Whether the pair was deleted from Git and later added back with invalid files.
+        problem: Why the agent's files are invalid in this commit.
+        withdrawn: Whether the agent was deleted from Git and later added back with invalid files.
             New instances must not fall back to a revision from before the deletion.
     """
 
@@ -62,7 +62,7 @@ class PairEntry:
 
 @dataclass(frozen=True, slots=True)
 class CommitSnapshot:
-    """All pairs in a commit. If `complete` is false, a Git object was unreadable and a retry may help."""
+    """All agents in a commit. If `complete` is false, a Git object was unreadable and a retry may help."""
 
     commit: str
     pairs: Mapping[AgentName, PairEntry]
@@ -78,16 +78,16 @@ class RevisionSource(Protocol):
     """The directory of the only project to serve, or None for all projects."""
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the current pairs, or `before` itself if nothing has changed. Raises RefError."""
+        """Return the current agents, or `before` itself if nothing has changed. Raises RefError."""
         ...
 
     def can_serve(self, revision: PreparedRevision) -> bool:
-        """Return whether the source still has the ActorTemplates of a revision that was ready earlier."""
+        """Return whether Git or the cluster still has the ActorTemplates of a previously ready revision."""
         ...
 
 
 class CommitReader:
-    """Reads commits from one repository, reusing the results for unchanged pairs."""
+    """Reads commits from one repository, reusing the results for unchanged agents."""
 
     name = "the Git ref"
 
@@ -105,7 +105,7 @@ class CommitReader:
         self._total_bytes = 0
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the pairs at the Git ref, or `before` itself if the ref has not moved. Raises RefError."""
+        """Return the agents at the Git ref, or `before` itself if the ref has not moved. Raises RefError."""
         tip = self._repository.tip()
         return before if tip.id == before.commit and before.complete else self.read(tip, before)
 
@@ -114,9 +114,9 @@ class CommitReader:
         return True
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
-        """Read and verify the pairs in the commit `tip`. Raise RefError if fetching fails.
+        """Read and verify the agents in the commit `tip`. Raise RefError if fetching fails.
 
-        A pair with invalid files falls back to its last valid revision. That comes from the Git history or
+        An agent with invalid files falls back to its last valid revision. That comes from the Git history or
         from `before`, the result of the previous call.
         """
         self._previous = before.pairs if before is not None else {}
@@ -139,7 +139,7 @@ class CommitReader:
         return CommitSnapshot(tip.id, found, not transient, (*listing.broken.values(), *listing.skipped))
 
     def list_pairs(self, commit: Commit) -> Listing:
-        """List the pairs in a commit without verifying them."""
+        """List the agents in a commit without verifying them."""
         return self._lister.list_pairs(commit)
 
     def ancestor(self, commit: str) -> Commit:
@@ -149,9 +149,9 @@ class CommitReader:
     def states(
         self, listing: Listing, agents: Iterable[AgentName]
     ) -> Mapping[AgentName, VerifiedRevision | InvalidPair | None]:
-        """Verify the committed files of each pair in `agents`, and return its revision or its error.
+        """Verify the committed files of each agent in `agents`, and return its revision or its error.
 
-        A pair that is not in the commit maps to None.
+        An agent that is not in the commit maps to None.
         """
         listed = dict(self._states(listing, [agent for agent in agents if agent in listing.locations]))
         return {agent: listed[agent][1] if agent in listed else None for agent in agents}
@@ -204,7 +204,7 @@ class CommitReader:
         return state
 
     def _read(self, location: PairLocation, tree: str) -> VerifiedRevision | InvalidPair | None:
-        """Verify a pair's files, or return None if it has no lock."""
+        """Verify an agent's files, or return None if it has no lock."""
         try:
             lock = self._trees.file(tree, LOCK)
             if lock is None:
@@ -219,7 +219,7 @@ class CommitReader:
             return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")
 
     def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
-        """Return the revision verified by the last poll, or None if the pair's files have changed."""
+        """Return the revision verified by the last poll, or None if the agent's files have changed."""
         known = self._previous[agent].candidate if agent in self._previous else None
         if known is None or known.lock != lock:
             return None
@@ -232,7 +232,7 @@ class CommitReader:
         return None if blob is None else self._trees.blob(blob)
 
     def _prefetch(self, locations: Iterable[PairLocation]) -> None:
-        """Fetch the files of all uncached pairs in one request."""
+        """Fetch the files of all uncached agents in one request."""
         wanted: set[str] = set()
         for location in locations:
             if location.tree is not None and (location.agent, location.tree) not in self._pairs:
@@ -251,7 +251,7 @@ class CommitReader:
     def _unlisted(
         self, listing: Listing, before: CommitSnapshot | None
     ) -> Iterator[tuple[AgentName, tuple[str, InvalidPair]]]:
-        """Yield the previously known pairs whose project or namespace is unreadable in this commit.
+        """Yield the previously known agents whose project or namespace is unreadable in this commit.
 
         They are reported as invalid instead of deleted, so their last valid revision is still served.
         """
@@ -267,7 +267,7 @@ class CommitReader:
 
 
 class _HistorySearch:
-    """Searches first-parent history for the last valid revision of each invalid pair."""
+    """Searches first-parent history for the last valid revision of each invalid agent."""
 
     def __init__(self, reader: CommitReader, tip: Commit, before: CommitSnapshot | None) -> None:
         self._reader = reader
@@ -280,10 +280,10 @@ class _HistorySearch:
     def find_fallbacks(
         self, unusable: Mapping[AgentName, tuple[str, InvalidPair]], broken: Mapping[Scope, str]
     ) -> Mapping[AgentName, PairEntry]:
-        """Return an entry for each invalid pair, with its latest valid revision if there is one.
+        """Return an entry for each invalid agent, with its latest valid revision if there is one.
 
-        `broken` maps each project or namespace whose list of pairs is unreadable, for example because of a
-        malformed kustomization, to the error. Its pairs are taken from the latest commit with a readable
+        `broken` maps each project or namespace whose list of agents is unreadable, for example because of a
+        malformed kustomization, to the error. Its agents are taken from the latest commit with a readable
         list.
         """
         self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
@@ -324,9 +324,9 @@ class _HistorySearch:
                     self._unresolved.setdefault(agent, (locations[0].root, problem))
 
     def _resolve_from(self, listing: Listing) -> None:
-        """Look in one earlier commit for a valid revision of each pair that still needs one.
+        """Look in one earlier commit for a valid revision of each agent that still needs one.
 
-        If a pair did not exist in that commit, it gets no revision and older commits are not searched for
+        If an agent did not exist in that commit, it gets no revision and older commits are not searched for
         it.
         """
         for agent, state in self._reader.states(listing, list(self._unresolved)).items():
@@ -344,7 +344,7 @@ class _HistorySearch:
         """Reuse the previous poll's revision for each invalid agent that still has no fallback.
 
         This applies only if the history search reached the commit that the previous poll read. If it did
-        not, for example after a force push, these pairs get no fallback revision.
+        not, for example after a force push, these agents get no fallback revision.
         """
         before = self._before.pairs if self._before and self._reached_previous else {}
         for agent, (root, problem) in list(self._unresolved.items()):

@@ -53,7 +53,7 @@ def _pack(files: MemoryFiles) -> bytes:
 
 
 class SkillLoader:
-    """Loads skills from a commit's vendored store, or downloads them from OCI, Git or S3.
+    """Loads skills from the vendored copies in a commit, or downloads them from OCI, Git or S3.
 
     Revisions that use the same skill share one copy in memory. `local` is the served repository, if it is on
     this machine.

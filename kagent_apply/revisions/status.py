@@ -1,4 +1,4 @@
-"""The `Revisions` protocol, pair statuses, and the events emitted for logs and metrics."""
+"""The `Revisions` protocol, agent statuses, and the events emitted for logs and metrics."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def unready_templates_hint(target: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class NotServed:
-    """The reason that a pair has no revision from which to create instances.
+    """The reason that an agent has no revision from which to create instances.
 
     `unknown` is true if it is too early to tell, because the server has not yet read the Git ref or checked
     the revision's ActorTemplates in Substrate.
@@ -36,7 +36,7 @@ class NotServed:
 
 @dataclass(frozen=True, slots=True)
 class PairStatus:
-    """The revision that new instances of a pair use (`serving`), and the one in Git (`committed`).
+    """The revision that new instances of an agent use (`serving`), and the one in Git (`committed`).
 
     Each is a digest, or empty if there is no valid revision. `commit` is the last commit read. If new
     instances cannot use the committed revision, `problem` says why. `untried` is true if the only reason is
@@ -59,7 +59,7 @@ class Revisions(Protocol):
         ...
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the status of each pair, sorted by name and optionally filtered by namespace."""
+        """Return the status of each agent, sorted by name and optionally filtered by namespace."""
         ...
 
     def problem(self) -> str:
@@ -69,9 +69,9 @@ class Revisions(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair's status and the revision that its new instances use.
+    """An agent's status and the revision that its new instances use.
 
-    `pending` is false if only a new commit can fix the pair, because its files are invalid or Substrate
+    `pending` is false if only a new commit can fix the agent, because its files are invalid or Substrate
     rejected them.
     """
 
@@ -82,7 +82,7 @@ class PairView:
 
 @dataclass(frozen=True, slots=True)
 class IndexView:
-    """An immutable record of every pair's status. `problem` is the last error from reading the Git ref."""
+    """An immutable record of every agent's status. `problem` is the last error from reading the Git ref."""
 
     pairs: Mapping[AgentName, PairView] = field(default_factory=dict)
     commit: str = ""
@@ -91,7 +91,7 @@ class IndexView:
 
 @dataclass(frozen=True, slots=True)
 class RevisionPromoted:
-    """A revision is now used for new instances of a pair."""
+    """A revision is now used for new instances of an agent."""
 
     agent: AgentName
     revision: str
@@ -100,7 +100,7 @@ class RevisionPromoted:
 
 @dataclass(frozen=True, slots=True)
 class PairProblem:
-    """An event: new instances cannot use a pair's committed revision, for the reason in `problem`.
+    """An event: new instances cannot use an agent's committed revision, for the reason in `problem`.
 
     The event is sent again with an empty `problem` when the revision becomes usable.
     """
@@ -112,7 +112,7 @@ class PairProblem:
 
 @dataclass(frozen=True, slots=True)
 class PairWithdrawn:
-    """A pair was removed from the repository."""
+    """An agent was removed from the repository."""
 
     agent: AgentName
     commit: str
@@ -134,7 +134,7 @@ class RefRead:
 
 @dataclass(frozen=True, slots=True)
 class CommitRead:
-    """A new commit was loaded. `pairs` is the number of pairs in it."""
+    """A new commit was loaded. `pairs` is the number of agents in it."""
 
     commit: str
     pairs: int
@@ -142,7 +142,7 @@ class CommitRead:
 
 @dataclass(frozen=True, slots=True)
 class ListingProblem:
-    """A project's or namespace's list of pairs is unreadable. Its previously known pairs are still served."""
+    """A project's or namespace's list of agents is unreadable. Agents already known are still served."""
 
     problem: str
     commit: str
@@ -157,10 +157,10 @@ class CacheWriteFailed:
 
 @dataclass(frozen=True, slots=True)
 class InitialSyncDone:
-    """An event: the server has finished its first attempt to load all pairs after startup.
+    """An event: the server has finished its first attempt to load all agents after startup.
 
-    `current` counts the pairs whose committed revision is ready for new instances, and `behind` counts the
-    others. `example` gives the problem of one pair that is not ready.
+    `current` counts the agents whose committed revision is ready for new instances, and `behind` counts the
+    others. `example` gives the problem of one agent that is not ready.
     """
 
     commit: str
@@ -200,13 +200,13 @@ class EventReporter:
             self._on_event(RefProblem(problem))
 
     def report_listing_problems(self, problems: Iterable[str], commit: str) -> None:
-        """Report the projects and namespaces whose list of pairs is unreadable, omitting repeated errors."""
+        """Report the projects and namespaces whose list of agents is unreadable, omitting repeated errors."""
         before, self._listing_problems = self._listing_problems, frozenset(problems)
         for problem in sorted(self._listing_problems - before):
             self._on_event(ListingProblem(problem, commit))
 
     def report_pairs(self, pairs: Mapping[AgentName, PairView]) -> None:
-        """Report the pairs whose served revision or problem changed."""
+        """Report the agents whose served revision or problem changed."""
         for agent, pair in pairs.items():
             status = pair.status
             if status.serving and status.serving != self._serving.get(agent):
@@ -217,14 +217,14 @@ class EventReporter:
                 self._on_event(PairProblem(agent, status.problem, status.commit))
 
     def report_withdrawn(self, agents: Iterable[AgentName], commit: str) -> None:
-        """Report pairs that were removed."""
+        """Report agents that were removed."""
         for agent in agents:
             self._serving.pop(agent, None)
             self._problems.pop(agent, None)
             self._on_event(PairWithdrawn(agent, commit))
 
     def report_initial_sync(self, pairs: Mapping[AgentName, PairView], commit: str) -> None:
-        """Report how many pairs are ready after the first commit has been loaded. Do so only once."""
+        """Report how many agents are ready after the first commit has been loaded. Do so only once."""
         if self._initial_sync_reported or not commit:
             return
         self._initial_sync_reported = True

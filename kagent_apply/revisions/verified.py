@@ -43,7 +43,7 @@ class VerifiedRevision:
 
 
 def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes | None]) -> VerifiedRevision:
-    """Verify a pair's files. `manifest` reads a file by its path relative to the lock.
+    """Verify an agent's files. `manifest` reads a file by its path relative to the lock.
 
     Raises:
         InvalidRevisionError: A file is missing, modified or invalid.
@@ -96,14 +96,14 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
 
 @dataclass(frozen=True, slots=True)
 class ServedRevision:
-    """The revision that new instances of a pair use, and the root directory of its project."""
+    """The revision that new instances of an agent use, and the directory of its project."""
 
     root: str
     committed: VerifiedRevision
 
 
 class RevisionCache:
-    """Stores each pair's last served revision in a file. Several processes may share the directory."""
+    """Stores each agent's last served revision in a file. Several processes may share the directory."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -113,7 +113,7 @@ class RevisionCache:
         return dict(found for path in sorted(self._files()) if (found := _load_entry(path)) is not None)
 
     def save(self, agent: AgentName, served: ServedRevision) -> None:
-        """Atomically replace a pair's cached revision. Raise OSError on failure."""
+        """Atomically replace an agent's cached revision. Raise OSError on failure."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         handle, temporary = tempfile.mkstemp(prefix=".", suffix=".partial", dir=self._directory)
         try:
@@ -128,7 +128,7 @@ class RevisionCache:
             raise
 
     def remove(self, agent: AgentName) -> None:
-        """Delete a pair's cached revision. Raise OSError on failure."""
+        """Delete an agent's cached revision. Raise OSError on failure."""
         self._path(agent).unlink(missing_ok=True)
 
     def _path(self, agent: AgentName) -> Path:

@@ -78,7 +78,7 @@ def a2a_reason(path: str | None, failure: RpcFailure) -> str:
 
 @dataclass(frozen=True, slots=True)
 class A2AHandlers:
-    """Serves the conversation of each instance's root agent."""
+    """Serves the conversation of each instance's top agent."""
 
     conversations: Conversations
     access: ConversationAccess

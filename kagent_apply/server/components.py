@@ -110,7 +110,7 @@ class Components:
 def open_components(
     settings: Settings, directory: Path, preview: Preview | None = None
 ) -> Iterator[Components]:
-    """Open the store, Substrate driver, gateway and other server components, and close them on exit.
+    """Open the store, Substrate driver and other server components, and close them on exit.
 
     `directory` holds the server's local files, such as the default SQLite database.
 
@@ -245,7 +245,7 @@ def _reload_secrets(settings: Settings, driver: ActorDriver) -> None:
 def _bind_tools_listener(settings: Settings) -> HttpListener:
     """Bind the port on which actors call their Dedicated sub-agents (`--tools-listen`).
 
-    This listener never requires client certificates, because actors authenticate with member tokens.
+    This listener never requires client certificates, because actors authenticate with bearer tokens.
     """
     tls = None if settings.embedded or settings.tools_plaintext else ServerTls.from_settings(settings)
     return HttpListener(settings.tools_listen, "--tools-listen", tls and ServerTls(tls.certificate, tls.key))
@@ -382,7 +382,7 @@ def _open_index(
     drivers: DriverLookup,
     reporter: EventReporter,
 ) -> tuple[RevisionIndex, Controller | None]:
-    """Create the index of the revisions in Git or, with `--cluster`, the controller and its index."""
+    """Create the index of revisions from Git. With `--cluster`, create the controller and use its index."""
     if not settings.cluster:
         reader, cache = open_commit_reader(settings, directory), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None

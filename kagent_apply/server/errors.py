@@ -28,7 +28,7 @@ ERROR_DOMAIN: Final = "kagent.dev"
 """The `domain` field of the `google.rpc.ErrorInfo` in error responses. kagent uses the same value."""
 
 _MAX_MESSAGE_CHARS: Final = 2_000
-"""Error messages are cut to this length, because gRPC sends them in headers, which clients limit to 8 KiB."""
+"""Error messages are cut to this length: gRPC sends them in headers, which clients limit to 8 KiB."""
 
 
 @dataclass(frozen=True, slots=True)

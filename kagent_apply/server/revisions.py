@@ -36,7 +36,7 @@ class RevisionHandlers:
         )
 
     def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
-        """Return a page of pairs with their revisions.
+        """Return a page of agents with their revisions.
 
         If the request names no namespace, include every namespace that the caller may list.
         """
@@ -91,7 +91,7 @@ class RevisionHandlers:
         return api.UpdateInstanceResponse(previous_revision=before.revision, revision=after.revision)
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
-        """Return whether to show Git errors to a caller whose request matched no pairs.
+        """Return whether to show Git errors to a caller whose request matched no agents.
 
         Git errors reveal the repository's location, so they require the `list` permission. If the request
         names a namespace, that permission was already checked. Otherwise the caller must have it for all

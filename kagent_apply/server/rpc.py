@@ -142,7 +142,7 @@ class RpcContext:
         return caller
 
     def authorize_instance(self, verb: Verb, name: InstanceName) -> str:
-        """Authorize a lifecycle request, and return the creator whose instance it may affect.
+        """Authorize a lifecycle request, and return the name of the user whose instance it may affect.
 
         That is the caller, unless the caller has `all-creators` and the instance is someone else's.
         """

@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.common.fs import CONFIG_FILE
 
 DEFAULT_LISTEN: Final = "127.0.0.1:8084"
-"""The port that kagent uses, on the loopback interface."""
+"""The default listen address: the port that kagent uses, on the loopback interface."""
 
 EMBEDDED: Final = "embedded"
 """The `--substrate` value that selects the local backend."""

@@ -122,7 +122,7 @@ class CheckpointStore:
         return self._all(query.order_by(CHECKPOINT.c.id).limit(page.limit + 1))
 
     def mark_deleting(self, checkpoint: Checkpoint) -> bool:
-        """Hide a checkpoint from clients and release its history. Return False if it is not READY."""
+        """Hide a checkpoint from clients and drop its link to the tasks. Return False if it is not READY."""
 
         def write(connection: Connection) -> bool:
             statement = _update(checkpoint).where(_READY).values(state=CheckpointState.DELETING.value)

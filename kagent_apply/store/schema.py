@@ -174,7 +174,7 @@ PREPARED_MEMBER: Final = Table(
     Column("egress", JSON_VALUE),
     Column("runtime", JSON_VALUE),
 )
-"""The members of each revision. `place` is the member's index."""
+"""The sandboxes of each revision. `place` is the sandbox's position in the revision's list."""
 
 PREPARED_SKILL: Final = Table(
     "prepared_skill",
@@ -220,8 +220,8 @@ INSTANCE: Final = Table(
 
 `held_until` is when the operation's lease expires or was released.
 
-`active_at` is used to find idle actors: no running member was last used before this time. It is null if no
-member is running. `suspending_until` is when a replica's lease for suspending idle members expires.
+`active_at` is used to find idle actors: no running actor was last used before this time. It is null if no
+actor is running. `suspending_until` is when a replica's lease for suspending idle actors expires.
 """
 
 Index(
@@ -336,7 +336,7 @@ HISTORY_REFERENCE: Final = Table(
 def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
     """Return the database key that detects a message being sent twice.
 
-    Messages are duplicates if they have the same `message_id`, go to the same member of an instance, and
+    Messages are duplicates if they have the same `message_id`, go to the same agent of an instance, and
     come from the same `parent` task. Only calls to sub-agents have a parent task.
     """
     return _digest("message", instance, path, parent, message_id)
@@ -455,7 +455,7 @@ def revision_values(revision: PreparedRevision) -> Values:
 
 
 def prepared_member_values(revision: PreparedRevision) -> list[Values]:
-    """Convert a revision's members to `prepared_member` rows."""
+    """Convert a revision's sandboxes to `prepared_member` rows."""
     key = revision_key(revision.agent, revision.revision)
     return [
         {
@@ -477,7 +477,7 @@ def prepared_member_values(revision: PreparedRevision) -> list[Values]:
 
 
 def read_revision(rows: Sequence[RowMapping]) -> PreparedRevision:
-    """Build a revision from `prepared_revision` joined with its members, in member order."""
+    """Build a revision from `prepared_revision` joined with its sorted `prepared_member` rows."""
     first = rows[0]
     members = tuple(_read_prepared_member(row) for row in rows)
     return PreparedRevision(read_agent(first), first["revision"], first["target"], first["labels"], members)

@@ -116,7 +116,7 @@ class NewTask:
 
 @dataclass(frozen=True, slots=True)
 class MemberTask:
-    """An open task and the member that runs it."""
+    """An open task and the instance's actor that runs it."""
 
     instance: Instance
     path: str
@@ -208,17 +208,17 @@ class TaskStore:
         """Store a new task for a message, or return the existing task if the message was sent before.
 
         If the instance is not accepting messages, return its status. If the message is rejected for another
-        reason, for example because the member is busy with another task, return a `Conflict`.
+        reason, for example because the agent is busy with another task, return a `Conflict`.
         """
         return self.database.write(lambda connection: _admit(connection, new, lease))
 
     def find(self, instance_id: str, path: str, task_id: str) -> StoredTask | None:
-        """Look up a task in a member's conversation, including the tasks that a fork inherited."""
+        """Look up a task in one agent's conversation, including the tasks that a fork inherited."""
         rows = self._read(_FIND, instance_id=instance_id, member=path, task_id=task_id)
         return StoredTask(*rows[0]) if rows else None
 
     def find_previous(self, instance_id: str, task: StoredTask) -> StoredTask | None:
-        """Look up the task before `task` in the same member's conversation."""
+        """Look up the task before `task` in the same agent's conversation."""
         rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=task.path, task_key=task.key)
         return StoredTask(*rows[0]) if rows else None
 
@@ -227,7 +227,7 @@ class TaskStore:
         return self._find_open(TASK.c.key == key)
 
     def find_by_token(self, digest: bytes) -> MemberTask | None:
-        """Look up a running task by the digest of its member token."""
+        """Look up a running task by the digest of the bearer token that its actor uses to call sub-agents."""
         return self._find_open((TASK.c.token_digest == digest) & ~_WAITING)
 
     def page(
@@ -275,8 +275,8 @@ class TaskStore:
     def dispatch(self, key: int, lease: LeaseRequest, token_digest: bytes) -> bool:
         """Record that a task's message is about to be sent to the actor.
 
-        `token_digest` is stored to authenticate the actor's member token during the task. Return False if
-        this replica no longer holds the task's lease.
+        `token_digest` is stored to authenticate the actor's calls to sub-agents during the task. Return False
+        if this replica no longer holds the task's lease.
         """
         values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
         return self._write(_DISPATCH, task_key=key, **values)
@@ -408,7 +408,7 @@ class TaskStore:
     def claim_idle(self, idle_seconds: float, lease_seconds: float) -> tuple[Instance, list[str]] | None:
         """Find and lease an instance whose idle actors should be suspended, or return None.
 
-        Return the instance and the binding paths of its members that have been idle for `idle_seconds`.
+        Return the instance and the sub-agent paths of its actors that have been idle for `idle_seconds`.
         `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
         """
         due = SELECT_INSTANCE.where(
@@ -438,7 +438,7 @@ class TaskStore:
     def release_idle(self, instance_id: str, idle_seconds: float, suspended: Collection[str] | None) -> None:
         """Release the lease for suspending an instance's idle actors, and schedule the next idle check.
 
-        `suspended` has the binding paths of the members that were suspended, or is None if suspending
+        `suspended` has the sub-agent paths of the suspended actors, or is None if suspending
         failed.
         """
 
@@ -454,7 +454,7 @@ class TaskStore:
         self.database.write(write)
 
     def is_suspending(self, instance_id: str) -> bool:
-        """Return whether a replica is suspending idle members of the instance."""
+        """Return whether a replica is suspending the instance's idle actors."""
         return bool(self._read(_IS_SUSPENDING, instance_id=instance_id))
 
     def _find_open(self, condition: ColumnElement[bool]) -> MemberTask | None:
@@ -524,7 +524,7 @@ def _request_stop(connection: Connection, keys: Sequence[int], stop: Stop) -> No
 
 
 def _seconds_idle(connection: Connection, instance_id: str) -> dict[str, float]:
-    """Lock an instance and return the time since each member's last task or lifecycle operation."""
+    """Lock an instance and return the time since each actor's last task or lifecycle operation."""
     instance = {"instance_id": instance_id}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
     now = connection.execute(select(Now())).scalar_one()

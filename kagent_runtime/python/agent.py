@@ -46,7 +46,10 @@ class PythonEngine:
 
 
 class _Agent:
-    """An agent with its own conversation. `binding` is the name of a Shared sub-agent, or else empty."""
+    """An agent with its own conversation.
+
+    If this agent is a Shared sub-agent, `binding` is its name. For the sandbox's top agent, it is empty.
+    """
 
     def __init__(self, config: AgentConfig, binding: str, toolbox: Toolbox, compaction: Compaction) -> None:
         self.config = config
@@ -89,7 +92,7 @@ class _Agent:
 
 
 class _Conversation:
-    """One agent's part in answering one message."""
+    """The work that one agent does to answer one message."""
 
     def __init__(self, agent: _Agent, tools: Mapping[str, AgentTool], notes: str, progress: Progress) -> None:
         self._agent, self._tools, self._progress = agent, tools, progress
@@ -258,7 +261,7 @@ def _build_parameters(
 
 
 def _has_map(schema: dict[str, Any]) -> bool:
-    """Return whether a schema contains an object whose keys the model chooses, such as a set of labels."""
+    """Return whether a schema contains an object with arbitrary keys, such as a set of labels."""
     lists_no_keys = "object" in schema.get("type", ()) and not schema.get("properties")
     if schema.get("additionalProperties", lists_no_keys) is not False:
         return True

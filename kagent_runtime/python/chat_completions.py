@@ -17,7 +17,7 @@ class _Stream(OpenAIStreamedResponse):
     """Separates streamed tool calls by their IDs, because some servers omit `index` or always send 0."""
 
     _calls: dict[int, tuple[int, str, str]] = field(default_factory=dict, init=False)
-    """The number, ID and name of the latest call at each of the server's indexes."""
+    """The number, ID and name of the latest tool call, for each `index` value that the server has sent."""
     _count: int = field(default=0, init=False)
 
     def _map_tool_call_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:

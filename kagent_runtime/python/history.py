@@ -51,7 +51,7 @@ class History(BaseModel):
     paused: list[str] = []
     rejected: bool = False
     _encoded: dict[int, tuple[ModelMessage, bytes]] = {}
-    """The JSON of each message by its `id()`, so that a long conversation is not slower to save."""
+    """Each message's JSON, cached by `id()` so that saving does not encode the whole conversation again."""
 
     @classmethod
     def read(cls, path: Path) -> History:

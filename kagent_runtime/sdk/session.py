@@ -74,7 +74,7 @@ class Session(ABC):
     def __init__(
         self, config: AgentConfig, binding: str, tools: Mapping[str, AgentTool], progress: Progress
     ) -> None:
-        """Load the conversation of the Shared agent `binding`, or of the main agent if that is empty."""
+        """Load the conversation of the Shared agent named `binding`, or of the top agent if it is empty."""
         self.config = config
         self.tools = tools
         self.usage = progress.turn.usage

@@ -252,7 +252,7 @@ def build_environment(
 
 
 def inherit_variables(inherited: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables of the server's environment that every process gets. None is a credential."""
+    """Return the server's environment variables that every process gets. None of them is a credential."""
     return {name: inherited[name] for name in _INHERITED if name in inherited}
 
 

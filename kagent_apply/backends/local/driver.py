@@ -46,9 +46,9 @@ The value is `echo` for the echo agent, or `local` for kagent-runtime.
 """
 
 Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
-"""A callback that returns environment overrides for a member.
+"""A callback that returns environment overrides for one sandbox of a revision.
 
-It receives the member and its current variables, including the credentials that were found.
+It receives the sandbox's `PreparedMember` and current variables, including any credentials.
 """
 
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
@@ -86,7 +86,7 @@ class LocalOptions:
     Attributes:
         secrets: The Secrets that supply the actors' credentials.
         tools_url: The URL at which actors call their Dedicated sub-agents.
-        overrides: A callback that returns variables to add or replace for a member.
+        overrides: A callback that returns variables to add or replace for an actor.
     """
 
     secrets: Secrets = field(default_factory=Secrets)
@@ -124,7 +124,7 @@ def _read_commands(path: Path) -> Commands:
 
 
 class LocalDriver:
-    """Implements the protocols in `kagent_apply.backends.substrate.driver`, for revisions of any target."""
+    """Runs actors on this machine through the same interface as Substrate's drivers, for any target."""
 
     def __init__(self, directories: Directories, runner: Runner, options: LocalOptions) -> None:
         self._directories, self._runner, self._options = directories, runner, options
@@ -134,13 +134,13 @@ class LocalDriver:
         self._is_closed = False
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:  # noqa: ARG002
-        """Check that a revision's ActorTemplates can be read. They are then ready at once."""
+        """Check that a revision's ActorTemplates can be read. Locally, they need no other preparation."""
         for member in revision.members:
             read_container(member.manifest)
         return True
 
     def check(self, revision: PreparedRevision) -> None:
-        """Reject a revision if a member cannot run on this machine or lacks a credential."""
+        """Reject a revision if any of its sandboxes cannot run on this machine or lacks a credential."""
         for member in revision.members:
             if self.uses_runtime(member):
                 _check_engine(member)
@@ -155,7 +155,7 @@ class LocalDriver:
         self._options = replace(self._options, secrets=secrets)
 
     def uses_runtime(self, member: PreparedMember) -> bool:
-        """Return whether kagent-runtime runs in place of the member's container image."""
+        """Return whether kagent-runtime runs in place of the sandbox's container image."""
         return self._runner.uses_runtime(read_container(member.manifest))
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:  # noqa: ARG002
@@ -277,10 +277,10 @@ class LocalDriver:
             return self._runner.start(actor.name, container, deadline)
 
     def _container(self, namespace: str, member: PreparedMember) -> Container:
-        """Return a member's container, with its credentials and other local settings in its environment.
+        """Return a sandbox's container, with its credentials and other local settings in its environment.
 
         Substrate would add the credentials to outgoing requests, but the local backend cannot. Raise
-        DriverRejectedError if the member runs on kagent-runtime and a required Secret key was not supplied.
+        DriverRejectedError if the sandbox runs on kagent-runtime and a required Secret key was not supplied.
         """
         container, options = read_container(member.manifest), self._options
         variables = dict(container.environment)
@@ -339,9 +339,9 @@ class LocalRevisions:
     echo: bool
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the revision for new instances of a pair, or the reason there is none.
+        """Return the revision for new instances of an agent, or the reason there is none.
 
-        If the echo agent or kagent-runtime will run in place of the root agent's container image, the
+        If the echo agent or kagent-runtime will run in place of the top agent's container image, the
         revision gets a `kagent.dev/runtime` label that says so.
         """
         found = self.revisions.serving(agent)
@@ -350,7 +350,7 @@ class LocalRevisions:
         return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the status of each pair, optionally filtered by namespace."""
+        """Return the status of each agent, optionally filtered by namespace."""
         return self.revisions.pairs(namespace)
 
     def problem(self) -> str:
@@ -366,13 +366,13 @@ class Preview:
     overrides: Overrides
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the previewed revision, or `NotServed` if `agent` names a different pair."""
+        """Return the previewed revision, or `NotServed` if `agent` names a different agent."""
         if agent != self.revision.agent:
             return NotServed("this server runs a different agent", "start another `kagent-apply run`")
         return self.revision
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return a list with the previewed pair's status, or an empty list for another namespace."""
+        """Return a list with the previewed agent's status, or an empty list for another namespace."""
         status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
         return [status] if namespace in (None, status.agent.namespace) else []
 

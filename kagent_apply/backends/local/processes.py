@@ -52,7 +52,7 @@ _MAX_UNANSWERED_PROBES: Final = 6
 """A ready process is killed if it ignores this many probes in a row, sent `_LIVENESS_SECONDS` apart."""
 
 _PORTS: Final = range(12_000, 30_000)
-"""Below the ephemeral range, so the kernel cannot assign a starting actor's port to another socket."""
+"""Ports for actors. They are below the ephemeral range, so the kernel never gives one to another socket."""
 
 
 @dataclass(slots=True)
@@ -113,7 +113,7 @@ class StdioProcess:
         return "the process closed its output"
 
     def close(self) -> None:
-        """Stop the process and wait for that."""
+        """Stop the process and wait until it has exited."""
         self._link.close()
         self._supervisor.wait()
 
@@ -240,7 +240,7 @@ class ProcessRunner:
             self._supervisor.close()
 
     def _watch(self, process: _Process, container: Container) -> None:
-        """Kill a process that stops responding, so that the next attempt to reach the actor restarts it."""
+        """Kill a process that stops responding, so that the actor restarts when it is next needed."""
         unanswered = 0
         while not process.ended.wait(_LIVENESS_SECONDS):
             unanswered = 0 if _probe(process.ports.ready, container.ready_path) else unanswered + 1

@@ -282,7 +282,7 @@ class ControlDriver:
         return self._messages.read_actor(self._require_message(actor, deadline), actor.name)
 
     def _require_message(self, actor: Actor, deadline: RetryBudget) -> Any:
-        """Do the same as `_require_actor`, but return the response to GetActor."""
+        """Read the actor with the same checks as `_require_actor`, but return the whole GetActor response."""
         reply = read_resource(self._transport, self._messages.get_actor(actor.name), deadline)
         found = None if reply is None else self._messages.read_actor(reply, actor.name)
         if found is None or not _is_same(actor, found) or found.state is ActorState.DELETING:

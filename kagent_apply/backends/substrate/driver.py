@@ -135,7 +135,7 @@ class Route:
 
 @runtime_checkable
 class ActorWaker(Protocol):
-    """A driver that can start an actor on demand. The gateway needs this to deliver messages."""
+    """A driver that can start an actor on demand. Delivering a message requires this."""
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
         """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""
@@ -175,7 +175,7 @@ class ActorUpdater(Protocol):
         ...
 
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Make a suspended or crashed actor use the member's ActorTemplate, and keep its durable data."""
+        """Make a suspended or crashed actor use the ActorTemplate of `member`, and keep its durable data."""
         ...
 
 

@@ -23,7 +23,7 @@ from kagent_apply.model.instance import Snapshot
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 
 _MAX_CREATE_ATTEMPTS: Final = 3
-"""Each attempt copies the whole snapshot, and the instance accepts no messages in the meantime."""
+"""The limit on attempts to create a tag. Each copies the whole snapshot, and blocks messages meanwhile."""
 
 
 def create_tag(transport: Transport, source: ActorName, name: str, deadline: RetryBudget) -> Snapshot:

@@ -73,7 +73,7 @@ API_NAME: Final = "Substrate 1.0"
 
 
 def committed_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_v1_pb2.ActorTemplate:
-    """Parse a member's ActorTemplate and clear server-managed fields.
+    """Parse a sandbox's ActorTemplate and clear server-managed fields.
 
     Raises:
         DriverRejectedError: The manifest is invalid or was rendered for another target.
@@ -102,7 +102,7 @@ def _parse_template(manifest: bytes, atespace: str, name: str) -> ateapi_v1_pb2.
 def committed_rules(
     rules: Sequence[Mapping[str, Any]], member: PreparedMember
 ) -> ateapi_v1_pb2.EgressPolicyTemplate:
-    """Parse a member's egress rules. Raise DriverRejectedError if they are invalid."""
+    """Parse a sandbox's egress rules. Raise DriverRejectedError if they are invalid."""
     try:
         return read_rules(rules)
     except MalformedError as error:
@@ -123,7 +123,7 @@ def _read_document(manifest: bytes, name: str) -> Mapping[str, Any]:
 
 
 def template_variables(member: PreparedMember) -> dict[str, str]:
-    """Return the environment variables in a member's ActorTemplate, except those for credentials."""
+    """Return the environment variables in a sandbox's ActorTemplate, except those for credentials."""
     document = _read_document(member.manifest, member.actor_template)
     entries = document["spec"]["containers"][0].get("env", ())
     credentials = {credential.env for credential in member.credentials}
@@ -131,7 +131,7 @@ def template_variables(member: PreparedMember) -> dict[str, str]:
 
 
 def storage_layout(member: PreparedMember) -> object:
-    """Return the volumes, mounts and snapshot location of a member's ActorTemplate, for comparison."""
+    """Return the volumes, mounts and snapshot location of a sandbox's ActorTemplate, for comparison."""
     spec = _read_document(member.manifest, member.actor_template)["spec"]
     location = spec.get("snapshotConfig", {}).get("storageLocation", "").rstrip("/")
     return spec.get("volumes"), spec["containers"][0].get("volumeMounts"), location
@@ -147,11 +147,11 @@ def ensure_template(
     deadline: RetryBudget,
     before_create: Callable[[], None],
 ) -> bool:
-    """Create an ActorTemplate if it is missing, and return whether its golden snapshot is ready.
+    """Create an ActorTemplate if it is missing, and return whether actors can start from it yet.
 
     Raises:
         DriverRejectedError: The ActorTemplate in Substrate differs from the committed one, or Substrate
-            failed to take its golden snapshot.
+            failed to take the initial ("golden") snapshot from which actors start.
     """
     name = ActorName(template.metadata.atespace, template.metadata.name)
     request = ateapi_v1_pb2.CreateActorTemplateRequest(actor_template=template)
@@ -172,7 +172,7 @@ def ensure_template(
 def _explain_preview_gate(
     template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
 ) -> DriverDeniedError | None:
-    """Build an error that names the missing preview gate, if that is why Substrate rejected a template."""
+    """If Substrate rejected a template because a preview feature is off, build an error that names it."""
     if reply.code != "INVALID_ARGUMENT" or not re.search("storage_?location: forbidden", reply.text.lower()):
         return None
     subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))

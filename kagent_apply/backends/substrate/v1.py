@@ -146,7 +146,7 @@ class V1Driver(ControlDriver):
         return storage_layout(before) == storage_layout(after)
 
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Move a suspended actor to another ActorTemplate. A crashed one first returns to its snapshot."""
+        """Move a suspended actor to another ActorTemplate. Restore a crashed one from its snapshot first."""
         deadline = self._begin(timeout)
         if actor.state is ActorState.CRASHED:
             actor = self.suspend(self._revert(actor, deadline), deadline.remaining())

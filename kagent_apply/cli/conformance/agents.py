@@ -50,7 +50,7 @@ class RenderedAgent:
 def render_agents(
     root: Path, adapter: str, model: ScriptedModel, urls: Mapping[str, str]
 ) -> dict[str, RenderedAgent]:
-    """Write a project to `root`, and return its agents by name.
+    """Write a project to `root`, render it, and return its agents by name.
 
     `urls` has the URLs of the MCP servers `http`, `sse` and `dedicated`.
     """

@@ -57,7 +57,7 @@ class Context:
     timeout: float
 
     def script(self, root: Call | None = None, child: Call | None = None) -> None:
-        """Set the tool calls that the model makes: `root` as the root agent, and `child` as a Shared agent.
+        """Set the tool calls that the model makes: `root` as the top agent, and `child` as a Shared agent.
 
         The model then replies with the tool's result. If no call is given or the tool is not offered, the
         model echoes the user's message.
@@ -72,7 +72,7 @@ class Context:
         self.model.script = reply
 
     def request(self, *, child: bool = False) -> ModelRequest:
-        """Return the latest model request of the root agent or of its Shared agent."""
+        """Return the latest model request of the top agent or of its Shared agent."""
         prompt, name = (CHILD_PROMPT, "Shared agent") if child else (ROOT_PROMPT, "agent")
         requests = [request for request in self.model.requests if prompt in request.system]
         require(requests, f"the model received no request with the {name}'s prompt")
@@ -261,7 +261,7 @@ async def _skills(context: Context) -> None:
 
 
 async def _delegate(context: Context, call: Call | None = None) -> ModelRequest:
-    """Have the root agent call its Shared agent, and return the Shared agent's last model request.
+    """Have the top agent call its Shared agent, and return the Shared agent's last model request.
 
     `call` is a tool call for the Shared agent to make.
     """

@@ -1,4 +1,4 @@
-"""The `conformance` command: test a runtime and compare the results with its capability record."""
+"""The `conformance` command: test a runtime and compare the results with its declared capabilities."""
 
 from __future__ import annotations
 

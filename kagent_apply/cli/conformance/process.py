@@ -1,4 +1,4 @@
-"""Run the runtime under test as a local process, and call it over A2A as the gateway would."""
+"""Run the runtime under test as a local process, and call it over A2A as the server would."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compare the results of the checks with a capability record, and build a record from them."""
+"""Compare the check results with a runtime's declared capabilities, and write the results as a record."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Comparison:
 
 
 def declared_record(adapter: str, path: Path | None) -> CapabilityRecord:
-    """Read the record in `path`, or return the adapter's built-in record if `path` is None."""
+    """Read the declared capabilities in `path`, or the adapter's built-in ones if `path` is None."""
     catalog = {record.name: record for record in load_catalog()}
     if path is None:
         return next(record for record in catalog.values() if record.default and record.adapter == adapter)
@@ -101,7 +101,7 @@ def _contradicts(result: Result, declared: Capability) -> bool:
 
 
 def custom_record(adapter: str, results: Sequence[Result]) -> CapabilityRecord:
-    """Return a minimal record for a user's own runtime, to which `format_record` adds the observed values.
+    """Return a minimal capability record for a user's runtime. `format_record` adds the observed values.
 
     Nothing is copied from the built-in record, because that describes only kagent-runtime.
     """

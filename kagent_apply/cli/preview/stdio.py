@@ -1,4 +1,4 @@
-"""Serve a stdio MCP server on a loopback URL, so that every engine can use it like any other server.
+"""Serve a stdio MCP server on a loopback URL, so that agents can call it like any remote MCP server.
 
 Both transports carry the same JSON-RPC messages, so they are relayed unchanged except for their IDs.
 """
@@ -33,7 +33,7 @@ from kagent_render.common.diagnostics.text import printable
 _START_SECONDS: Final = 120.0
 """The time that a command has to answer. A launcher such as `npx` may download the server first."""
 _BANNER_SECONDS: Final = 5.0
-"""The time that remains once it has printed something other than MCP. Some servers start with a banner."""
+"""The time left to answer after a command prints non-MCP output, such as a startup banner."""
 _MAX_LINE_BYTES: Final = 16 << 20
 _SESSION_HEADER: Final = "mcp-session-id"
 _HANDSHAKE: Final = {

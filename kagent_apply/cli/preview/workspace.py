@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 class Workspace:
     """The files of the project at `path`, and their latest compilation.
 
-    `skills` maps skill names to directories that replace or add them. `color` is the value of `--color`.
-    With `pinned`, skills are not read from the working tree.
+    `skills` maps skill names to local directories, which replace or add to the agent's skills. `color` is the
+    value of `--color`. With `pinned`, skills are not read from the working tree.
     """
 
     path: Path
@@ -59,7 +59,7 @@ class Workspace:
         return before != self._stamps
 
     def top_level_agents(self) -> list[str]:
-        """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
+        """Return the agents that an Agent object declares, and those that are not used as sub-agents."""
         locks = {pair: self.plan.revision(pair).lock for pair in self.plan.pairs}
         children = {
             f"{pair.rpartition('/')[0]}/{template.name}"

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kagent_render import AgentCase, AgentTests
 
 _MAX_ERRORS_IN_A_ROW: Final = 3
-"""After this many cases without a verdict, the provider is taken to be down for the agent's other cases."""
+"""After this many consecutive cases end in an error, assume that the model provider is down."""
 
 
 @click.command(cls=Command)

@@ -102,7 +102,7 @@ _NAMES: Final = (
     *("ToolCorrectness", "ArgumentCorrectness", "TrajectoryMatch", "MaxToolCalls"),
     *(it.__name__ for it in _OURS),
 )
-"""The library's other evaluators need data that a transcript lacks, or have no threshold for passing."""
+"""The supported evaluators. The others need data that a transcript lacks, or have no pass threshold."""
 
 
 def editor_schema() -> Json:

@@ -47,7 +47,7 @@ _AGENT_FAULTS: Final = (
     *("TOOL_LOOP_LIMIT", "OUTPUT_SCHEMA_MISMATCH", "REPLY_TOO_LARGE"),
     *("MODEL_OUTPUT_LIMIT", "MODEL_REPLY_FILTERED", "MODEL_CONTEXT_EXCEEDED"),
 )
-"""The failures of a turn that are the agent's behavior. Others, such as an outage, give no verdict."""
+"""The turn failures that fail a test. After any other, such as an outage, it neither passes nor fails."""
 _MAX_APPROVAL_ROUNDS: Final = 20
 _MIN_SECRET_LENGTH: Final = 8
 _AWS_KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_BEARER_TOKEN")
@@ -70,12 +70,12 @@ class Outcome:
 
     @property
     def transcript(self) -> Transcript:
-        """The first run that failed, or else the first run."""
+        """The transcript of the first run that failed, or else of the first run."""
         return next((it for it in self.runs if not it.passed), self.runs[0])
 
 
 class AgentRunner:
-    """Runs the cases of the agent `pair` in a workspace. `model` and `base_url` may replace its models."""
+    """Runs the test cases of the agent named `pair`. `model` and `base_url` may replace its models."""
 
     def __init__(
         self, workspace: Workspace, pair: str, secrets: Path | None, model: str, base_url: str

@@ -47,7 +47,7 @@ _TOKEN_TYPES: Final = ("jwt", "at+jwt", "application/jwt", "application/at+jwt")
 """The `typ` values of ID and access tokens. Other JWTs are rejected (RFC 8725, section 3.11)."""
 
 _ACCEPT: Final = "application/json, application/jwk-set+json"
-"""kube-apiserver serves its keys only as the second type."""
+"""The media types to accept. kube-apiserver serves its signing keys only as the second one."""
 
 _INVALID_DATA: Final = (jwt.PyJWTError, ValueError, TypeError, RecursionError)
 

@@ -41,7 +41,7 @@ _COUNT_TIMEOUT_SECONDS: Final = 1.0
 _INSTANCE_STATES: Final = tuple(state for state in State if state is not State.DELETED)
 
 MAX_PAIR_SERIES: Final = 100
-"""The maximum number of pairs that get their own time series in the `kagent_apply_agent_problem` metric."""
+"""The maximum number of agents that get their own time series in the `kagent_apply_agent_problem` metric."""
 
 _MAX_REPORTED_LABELS: Final = 200
 _TOKEN_TYPES: Final = {
@@ -163,7 +163,7 @@ class Metrics:
         self._get_series(self._drift, agent.namespace, agent.agent_template, self._limit_label(server)).inc()
 
     def _limit_label(self, value: str) -> str:
-        """Return a label value from an actor, or `other` if there are already too many distinct values."""
+        """Return a label value that an actor sent, or `other` if the metric label has too many values."""
         if len(self._reported) < _MAX_REPORTED_LABELS:
             self._reported.add(value[:128])
         return value if not value or value in self._reported else "other"
@@ -279,15 +279,15 @@ class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
 
 @dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
 class PairMetrics(Collector):
-    """Reports whether each pair's committed revision is available for new instances.
+    """Reports whether each agent's committed revision is available for new instances.
 
-    The metrics are rebuilt on every scrape, so a pair that was removed or fixed leaves no stale time series.
+    The metrics are rebuilt on every scrape, so a removed or fixed agent leaves no stale time series.
     """
 
     revisions: Revisions
 
     def collect(self) -> Iterator[Metric]:
-        """Yield gauges for the number of pairs per state, each pair with an error, and a failed Git poll."""
+        """Yield gauges for the agent count per state, each agent with an error, and a failed Git poll."""
         pairs = self.revisions.pairs()
         yield _collect_pair_states(pairs)
         yield from _collect_pair_problems([pair for pair in pairs if pair.problem])
@@ -297,7 +297,7 @@ class PairMetrics(Collector):
 
 
 def pair_state(pair: PairStatus) -> str:
-    """Classify a pair as `serving`, `behind` or `not_serving`.
+    """Classify an agent as `serving`, `behind` or `not_serving`.
 
     `not_serving` means that no revision is available for new instances. `behind` means that a revision is
     available, but it differs from the committed one or the agent has a problem. For example, the newest
