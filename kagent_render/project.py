@@ -63,7 +63,7 @@ class Project:
                 missing_project_hint(RunOptions(Path(path), revision=rev, staged=staged)),
             )
         if len(projects) > 1:
-            hint = f"choose the directory of one, such as `{projects[0].path}`"
+            hint = f"choose one project's directory, such as `{projects[0].path}`"
             raise RenderError(f"`{path}` contains {len(projects)} projects", hint)
         return projects[0]
 

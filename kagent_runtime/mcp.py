@@ -176,7 +176,7 @@ class _Server:
         """Tell the user, but not the model, how the server's tool definitions differ from their pin."""
         if drift := describe_drift(pinned, self._offered, report_new=binding.pin_is_complete):
             turn.drifted.add(self.name)
-            turn.notify(f"the MCP server `{self.name}` differs from its pin, which still applies ({drift})")
+            turn.notify(f"the MCP server `{self.name}` differs from its pin; the pin is still used ({drift})")
 
     def _identity(self) -> str:
         return self._session.identity if self._session else ""
@@ -520,7 +520,7 @@ class _DedicatedAgent:
                 if connected and long_running:
                     last_contact = time.monotonic()
                 if time.monotonic() - last_contact > _GATEWAY_OUTAGE_SECONDS:
-                    hint = "check that it can reach the RenderConfig's `tools.url`"
+                    hint = "check that the sandbox can reach the RenderConfig's `tools.url`"
                     message = f"cannot call the Dedicated agent `{self._name}`: {error.message}; {hint}"
                     raise _UnavailableError(message) from None
             finally:

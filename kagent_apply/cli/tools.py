@@ -119,7 +119,9 @@ def _select(
         return selected
     if error:
         raise ConfigError(f"no MCP server is selected, and the project has an error: {cause}", error.hint)
-    raise ConfigError("no MCP server is selected", "bind a server to an agent and pin it, or name one")
+    raise ConfigError(
+        "no MCP server is selected", "pass a server's name, or bind a server to an agent and pin it"
+    )
 
 
 @contextmanager

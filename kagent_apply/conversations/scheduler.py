@@ -82,7 +82,7 @@ class Scheduler:
             del self._readers[key]
 
     async def _repeat(self, job: Callable[[], Awaitable[None]], seconds: float) -> None:
-        failures = FailureLog("background job of the gateway failed; tasks may be delayed")
+        failures = FailureLog("a background job for conversations failed; tasks may be delayed")
         while True:
             try:
                 await job()

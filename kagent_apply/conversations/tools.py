@@ -77,7 +77,7 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
     caller = await conversations.resolve_token(token) if scheme.lower() == "bearer" else None
     if caller is None:
         return PlainTextResponse(
-            "the member token is invalid or has expired",
+            "the calling agent's bearer token is invalid or has expired",
             HTTPStatus.UNAUTHORIZED,
             {"WWW-Authenticate": "Bearer"},
         )
@@ -85,7 +85,7 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
     if _parent_member(caller.instance, path) != caller.path:
         fields = {"instance": caller.instance.id, "member": caller.path}
         _LOGGER.warning("an agent tried to call a sub-agent that is not bound to it", extra=fields)
-        return PlainTextResponse("the agent has no such Dedicated binding", HTTPStatus.FORBIDDEN)
+        return PlainTextResponse("the caller has no such Dedicated sub-agent", HTTPStatus.FORBIDDEN)
     if request.method != "POST":
         return Response(status_code=HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "POST"})
     card = await conversations.card(caller.instance, path=path)

@@ -253,7 +253,7 @@ class StepContext:
         def check() -> None:
             self.lease.rpc_timeout(self.limits.lease_margin)  # Renews the lease and checks for shutdown.
             if self.is_preempted() and self.clock.monotonic() >= preemptible_at:
-                raise DriverUnavailableError("the instance is being deleted", "get it to check its state")
+                raise DriverUnavailableError("the instance is being deleted", "check the instance's state")
 
         self.lease.rpc_timeout(self.limits.rpc_timeout)
         with cancellable(check):

@@ -216,10 +216,10 @@ class _Doctor:
         for selector, name in selectors.items():
             labels = ",".join(map("=".join, selector))
             if any(it.items() >= set(selector) for it in available):
-                yield Finding("ok", f"a pool has the labels `{labels}`")
+                yield Finding("ok", f"a WorkerPool has the labels `{labels}`")
             else:
                 hint = f"create a WorkerPool with replicas and the labels `{labels}`"
-                yield Finding("failed", f"no pool with workers matches `{name}`", hint)
+                yield Finding("failed", f"no WorkerPool with workers matches `{name}`", hint)
 
     def check_images(self) -> Findings:
         manifests = (member.manifest.decode() for it in self._revisions.values() for member in it.members)

@@ -80,8 +80,9 @@ def report_missing(
         hint = f"to record it, run in the project directory: mkdir -p {EXTERNAL_DIRECTORY} && {get} > {file}"
     elif referrer.entrypoint and not similar:
         hint = (
-            f"add it to `{referrer.entrypoint}` or record it in `{EXTERNAL_DIRECTORY}/`;"
-            " kustomize does not update this reference if it adds a prefix, suffix or hash to the name"
+            f"add the object to `{referrer.entrypoint}` or, if something else installs it, record it in"
+            f" `{EXTERNAL_DIRECTORY}/`; if kustomize adds a prefix, suffix or hash to the object's name,"
+            " write the final name here"
         )
     elif similar:
         hint = f"did you mean `{similar}`?"

@@ -86,7 +86,7 @@ def _check_runtime(agent: Document, target: str | None) -> Iterator[Diagnostic]:
             severity=Severity.INFO,
         )
     if target == "kagent/v1" and get_field(agent.value, "spec", "type") != "BYO":
-        message = "widens access: kagent 1.0's stock runtime gives every agent shell and file tools"
+        message = "widens access: kagent 1.0's own runtime gives every agent shell and file tools"
         hint = (
             "with a shell, an agent can call its MCP servers directly, bypassing tool lists and approvals; "
             "pass `--allow-shell` to accept this, or use the target `ateapi/v1`, which adds no shell"
@@ -108,7 +108,7 @@ def _check_identity(agent: Document) -> Iterator[Diagnostic]:
             agent, ("metadata",), "it has no namespace", "set `spec.namespace` in `kagent-render.yaml`"
         )
     if is_external(agent):
-        message = "only the record of this external Agent is converted, so nothing deploys the 1.0 version"
+        message = "only this Agent's copy in `.kagent/external/` is converted, so nothing deploys it for 1.0"
         yield lossy(
             agent, ("kind",), message, "to keep the Agent, move the file to your manifests afterwards"
         )

@@ -40,7 +40,7 @@ from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, op
 from kagent_render.sources.edits import FileEdit
 
 _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
-_OVERLAY_HINT: Final = "remove the patch or transformer for this object, migrate, and then write it for 1.0"
+_OVERLAY_HINT: Final = "remove this object's patch or transformer, migrate, then rewrite the patch for 1.0"
 
 _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
 """The specs of the deployed objects, by `Unit.key`. An object that is defined twice has two specs."""

@@ -82,7 +82,7 @@ def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
         if problem := _check_manifest(content, lock, boundary):
             raise InvalidRevisionError(f"`{boundary.manifest}` {problem}")
         if problem := _check_egress(egress.get(boundary.path), lock):
-            raise InvalidRevisionError(f"`{LOCK}`: the egress rules of boundary `{boundary.path}` {problem}")
+            raise InvalidRevisionError(f"`{LOCK}`: the egress rules of sandbox `{boundary.path}` {problem}")
     return Revision(lock, manifests)
 
 
@@ -94,7 +94,7 @@ def _check_lock(lock: Lock, pair: str) -> str | None:
     paths = [boundary.path for boundary in lock.boundaries]
     has_root = "" in paths or lock.target == V0_TARGET
     if not has_root or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
-        return f"expected a root boundary and at most {MAX_BOUNDARIES - 1} others, without duplicates"
+        return f"expected the top agent's sandbox and at most {MAX_BOUNDARIES - 1} others, without duplicates"
     if any(digest_definitions(pin.tools) != pin.digest for pin in lock.pins):
         return "the pinned tools do not match their digest"
     if len(lock.labels) > MAX_LABELS or any(len(template.labels) > MAX_LABELS for template in lock.templates):

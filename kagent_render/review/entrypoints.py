@@ -53,7 +53,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
     for label in sorted(labels):
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
-        note = "confirm that the deployer applies the entry points that are now compiled"
+        note = "confirm that your GitOps tool deploys the entry points that are now compiled"
         yield _widening(label, kind if label in exists else ChangeKind.REMOVED, note)
     convert = after.root.checkout.to_repository
     for path in sorted(map(convert, _find_gaps(after.diagnostics) - _find_gaps(before.diagnostics))):

@@ -249,7 +249,7 @@ class _Scanner:
         if not isinstance(name, str):
             self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
         elif _REMOTE.match(name):
-            hint = "commit a copy, for example with `kustomize localize`, or move it away from the agents"
+            hint = "commit a copy (see `kustomize localize`), or move this to a kustomization without agents"
             self._reject(at, "remote bases and files are not downloaded", hint)
         elif (path := resolve_path(self._directory, name)) is None:
             hint = "use a relative path to a file in the same Git repository"

@@ -295,7 +295,7 @@ def _report_untracked(pin: Pin) -> Diagnostic:
         message = "the commit was skipped because it has no branch or tag to follow"
         hint = "name one in a comment after the commit, such as `# main`"
         if any(it.path.endswith(".json") for it in pin.occurrences):
-            hint = "JSON cannot name one in a comment; write the branch or tag in place of the commit"
+            hint = "JSON has no comments, so write the branch or tag in place of the commit"
     return pin.document.diagnostic(
         Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, severity=Severity.WARNING, sensitive=True
     )

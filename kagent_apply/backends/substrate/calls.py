@@ -50,7 +50,7 @@ _REJECTED_HINTS: Final = {
     "FAILED_PRECONDITION": "check the Actor's state and that the resources it refers to exist",
 }
 _DENIED_HINTS: Final = {
-    "PERMISSION_DENIED": "grant this service a role in the atespace's access policy",
+    "PERMISSION_DENIED": "grant kagent-apply a role in the atespace's access policy",
     "UNAUTHENTICATED": "set `--substrate-cert` or `--substrate-token` to a credential that Substrate trusts",
     "UNIMPLEMENTED": "run a Substrate release that matches the render target",
 }

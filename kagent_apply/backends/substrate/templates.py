@@ -41,8 +41,9 @@ _DRIFT_HINT: Final = (
     " so that it is recreated from the committed manifest"
 )
 _SNAPSHOT_FAILED_HINT: Final = (
-    "check the logs of the template's golden Actor, then commit a working image and command; to try the same"
-    " template again, delete it with `kubectl ate delete actor-template` and restart kagent-apply"
+    "check the logs of the Actor that Substrate started to snapshot this template (its golden Actor), then"
+    " commit a working image and command; to try the same template again, delete it with"
+    " `kubectl ate delete actor-template` and restart kagent-apply"
 )
 
 _CACHED_TEMPLATES: Final = 256

@@ -197,7 +197,7 @@ def _read_file(path: Path) -> bytes:
     except OSError as error:
         raise DriverRejectedError(
             f"cannot read `{path}`: {error.strerror or 'unknown error'}",
-            "check that the file exists and is readable by this service",
+            "check that the file exists and is readable by kagent-apply",
         ) from None
 
 

@@ -206,13 +206,13 @@ async def _checkpoint(context: Context) -> None:
         remembered = [before in seen for seen in await talk(source, in_source)]
         await fork.start()
         forked = await talk(fork, in_fork)
-        require(before in forked[0], "the copy forgot a turn from before the checkpoint")
-        require([before in seen for seen in forked] == remembered, "the copy lost a Shared agent's history")
-        require(in_source not in str(forked), "the copy saw a later turn of the original")
-        require(in_fork not in str(await talk(source, "Go on.")), "the original saw a turn of the copy")
+        require(before in forked[0], "the fork forgot a turn from before the checkpoint")
+        require([before in seen for seen in forked] == remembered, "the fork lost a Shared agent's history")
+        require(in_source not in str(forked), "the fork saw a later turn of the original")
+        require(in_fork not in str(await talk(source, "Go on.")), "the original saw a turn of the fork")
         await source.stop()
         shutil.rmtree(source.data)
-        require(before in str(await talk(fork, "Go on.")), "the copy depends on the original's files")
+        require(before in str(await talk(fork, "Go on.")), "the fork depends on the original's files")
     finally:
         await fork.stop()
 
@@ -235,7 +235,8 @@ async def _call_tool(server: str, tool: str, context: Context) -> None:
 async def _allow_list(context: Context) -> None:
     await _call_tool("http", "get_pods", context)
     for name in ("get_logs", "delete_pod"):
-        require(not _find_tool(context.request(), name), f"the model was offered the unselected `{name}`")
+        problem = f"the runtime offered the model the tool `{name}`, which is not in the agent's tool list"
+        require(not _find_tool(context.request(), name), problem)
     replies: list[Reply] = [Call(context.require_tool("get_pods").replace("get_pods", "delete_pod"))]
     context.model.script = lambda _: replies.pop() if replies else "Done."
     await context.runtime.send(new_message("Call a tool that you were not offered."))
@@ -251,7 +252,7 @@ async def _mcp_credentials(context: Context) -> None:
 async def _dedicated(context: Context) -> None:
     await _call_tool("dedicated", "reviewer", context)
     sent = {headers.get("authorization") for headers in context.servers["dedicated"].headers}
-    require(sent == {f"Bearer {MEMBER_TOKEN}"}, "the call did not carry the task's member token")
+    require(sent == {f"Bearer {MEMBER_TOKEN}"}, "the call did not carry the task's bearer token")
 
 
 async def _skills(context: Context) -> None:
@@ -348,7 +349,7 @@ async def _output_schema(context: Context) -> None:
     require("replicas" in str(context.request().body), "the schema did not reach the model")
     data = [MessageToDict(part.data) for it in task.artifacts for part in it.parts if part.HasField("data")]
     try:
-        require((data or [json.loads(reply_text(task))]) == [{"replicas": 3}], "the reply has another value")
+        require((data or [json.loads(reply_text(task))]) == [{"replicas": 3}], "the reply's JSON is wrong")
     except ValueError:
         raise CheckFailedError("the reply is not JSON") from None
     context.model.script = lambda _: '{"replicas": "three"}'

@@ -130,7 +130,7 @@ def command(
     declared = records.declared_record(adapter, record)
     checks = [check for check in CHECKS if not only or check.capability in only]
     with (
-        handle_errors("kagent-apply", "no record was written"),
+        handle_errors("kagent-apply", "no capability record was written"),
         Console(stderr=True).status("Starting") as status,
     ):
         results = run_checks(
@@ -154,7 +154,7 @@ def command(
     if drift := sum(each.drift for each in comparisons):
         print_error(
             f"{drift} of {len(comparisons)} capabilities differ from the record `{declared.name}`",
-            "fix the runtime, or create its own record with `--write` and compare with `--record`",
+            "fix the runtime, or save these results with `--write` and pass that file to `--record`",
         )
         raise click.exceptions.Exit(ExitCode.FINDINGS)
     click.echo(f"✓ the results match the record `{declared.name}`", err=True)

@@ -123,7 +123,7 @@ def load_evaluator(spec: object) -> AnyEvaluator:
         hint = "run `kagent-apply test --schema` to see its arguments"
         raise ValueError(f"the arguments of `{name}` are invalid", hint) from None
     if getattr(evaluator, "model_settings", None):  # Its headers could send the key to another server.
-        raise ValueError("a judge uses the settings of the agent's model", "remove `model_settings`")
+        raise ValueError("an LLM judge cannot have its own model settings", "remove `model_settings`")
     return evaluator
 
 
@@ -147,7 +147,7 @@ async def evaluate(
     for evaluator in evaluators:
         output, name = await evaluator.evaluate_async(context), type(evaluator).__name__
         results = list(output.values()) if isinstance(output, Mapping) else [output]
-        for result in results or [EvaluationReason(False, "there is nothing to compare")]:
+        for result in results or [EvaluationReason(False, "the evaluator had nothing to compare")]:
             verdict = result if isinstance(result, EvaluationReason) else EvaluationReason(result)
             if verdict.value != 1:
                 failures.append(f"{name}: {verdict.reason or 'not satisfied'}")

@@ -118,7 +118,7 @@ def open_issuer(settings: Settings, warn: Warn, clock: Clock) -> OidcAuth:
     if not settings.oidc_audiences or not all(settings.oidc_audiences):
         raise AccessConfigError("`--oidc-audiences` is empty", "list the `aud` values of your tokens")
     if not is_valid_name(f"{settings.oidc_prefix}a"):
-        raise AccessConfigError("`--oidc-prefix` cannot begin a name", "use a prefix such as `corp:`")
+        raise AccessConfigError("`--oidc-prefix` is not a valid name prefix", "use a prefix such as `corp:`")
     if settings.oidc_jwks:
         file = WatchedFile(str(settings.oidc_jwks), _read_key_file, warn, clock, private=False)
         return OidcAuth(settings, lambda key_id: _select_key(file.current(), key_id), file.reload)

@@ -133,7 +133,10 @@ class EventReporter:
             case revisions.CommitRead(_, pairs) if self._cluster:
                 log.info("loaded the applied revisions", extra={"agents": pairs})
             case revisions.CommitRead(commit, 0):
-                hint = "commit the rendered output, and check its target, `--ref` and `--root`"
+                hint = (
+                    "render for a target that `kagent-apply` runs, and commit the output; check that"
+                    " the server's `--ref` and `--root` name that branch and the project's directory"
+                )
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):
                 log.info("loaded commit", extra={"commit": commit, "agents": pairs})

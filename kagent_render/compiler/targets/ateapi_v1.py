@@ -175,7 +175,7 @@ def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
     """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
     if setting is Setting.IMAGE and STOCK_IMAGE.search(text):
         return SettingProblem(
-            "this is one of kagent's stock images, which cannot start without kagent's controller",
+            "this is one of kagent's own runtime images, which cannot start without kagent's controller",
             "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
         )
     return substrate_problem(setting, text)

@@ -208,7 +208,7 @@ def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
     image = ("spec", "byo", "deployment", "image")
     if "@" not in (get_field(agent.value, *image) or "@"):
         fields.append(image)
-    message = "this source is locked as written, so its content can change without a review"
+    message = "this source is not pinned, so its content can change without a review"
     hint = "use an image digest or a full Git commit"
     return (_warn(agent, Reason.SOURCE_NOT_IMMUTABLE, field, message, hint) for field in fields)
 
@@ -280,7 +280,9 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
         reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
         yield replace(
-            missing, message=f"{missing.message}; only its name is locked", severity=Severity.WARNING
+            missing,
+            message=f"{missing.message}; the lock records only the object's name",
+            severity=Severity.WARNING,
         )
 
 
@@ -320,7 +322,7 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
         is_syntax = isinstance(error, TemplateSyntaxError)
         reason = Reason.PROMPT_TEMPLATE_INVALID if is_syntax else Reason.PROMPT_RENDER_FAILED
         message = f"line {error.line} of the prompt template: {error.message}"
-        hint = "correct it, because kagent does not accept the agent; the prompt is locked as written"
+        hint = "correct the template, or kagent will reject the agent; the lock has the unexpanded prompt"
         diagnostics.append(_warn(agent, reason, (*v0.DECLARATIVE, "systemMessage"), message, hint))
         return text, uses
     included = [it.rpartition("/") for it in result.included]

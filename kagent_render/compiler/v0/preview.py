@@ -88,7 +88,7 @@ class _Builder:
     def warn(self, agent: Document, field: FieldPath, what: str) -> None:
         """Report something that the agent has in the cluster, but not in a local run."""
         message, hint = (
-            f"this run goes without {what}",
+            f"this local run leaves out {what}",
             "to try it, deploy the agent to a cluster with kagent",
         )
         self.diagnostics.append(

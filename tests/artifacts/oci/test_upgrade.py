@@ -227,7 +227,7 @@ def test_edits_json_manifests(root: Path, push: Push, remote: tuple[str, Reposit
     upgrade(root)
     expected = text.replace(tag_of(image), image).replace('"main"', f'"{repository.commits[2]}"')
     assert (root / "a.json").read_text() == expected
-    assert "JSON cannot" in run("upgrade", cwd=root).err
+    assert "JSON has no comments" in run("upgrade", cwd=root).err
 
 
 def test_migrate_writes_pins_that_upgrade_moves(
