@@ -209,7 +209,7 @@ class CheckResult:
 
     @property
     def pairs(self) -> Sequence[AgentResult]:
-        """The revision and status conditions of each pair."""
+        """The revision and status conditions of each agent, except for PlatformAgents."""
         return self.report.pairs
 
     @property
@@ -238,7 +238,7 @@ class Plan:
 
     @property
     def writable(self) -> bool:
-        """False if errors prevent the plan from being written."""
+        """False if errors prevent the files from being written."""
         return self._report.plan is not None
 
     @property
@@ -261,14 +261,14 @@ class Plan:
 
     @property
     def pairs(self) -> list[str]:
-        """The `namespace/harness/template` of each pair that has a lock in the plan."""
+        """The `namespace/harness/template` of each agent that has a lock in the plan."""
         return [str(it.owner) for it in self.report.pairs if self.writable and it.revision is not None]
 
     def revision(self, pair: str) -> Revision:
-        """Return the planned lock and ActorTemplates of a pair, given as `namespace/harness/template`.
+        """Return the planned lock and ActorTemplates of an agent, given as `namespace/harness/template`.
 
         Raises:
-            InvalidRevisionError: The plan has no valid files for that pair.
+            InvalidRevisionError: The plan has no valid files for that agent.
         """
         from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
 
@@ -276,7 +276,7 @@ class Plan:
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
     def skills(self, pair: str) -> Mapping[str, MemoryFiles]:
-        """Return the files of a pair's skills and pinned tools by digest, as `load_skills` does."""
+        """Return the files of an agent's skills and pinned tools by digest, as `load_skills` does."""
         from kagent_render.pipeline.skills import load_skills
 
         root, run = self._report.root, self._report.run
@@ -293,7 +293,7 @@ class Plan:
         return list(list_servers(self._report.run.preparation)) if self._report.run else []
 
     def watched_files(self) -> list[Path]:
-        """List the files that can change the plan: those of the project, its builds and its skills."""
+        """List the files that can affect the output: those of the project, its builds and its skills."""
         root, run = self._report.root, self._report.run
         paths = [*root.files.files(without=(root.config.output,) if root.config else ()).paths]
         paths += root.files.files(".kagent", without=(".kagent/artifacts",)).paths

@@ -1,4 +1,4 @@
-"""Resolve artifact sources from the vendored store, the cache or the network.
+"""Get each artifact's files from its vendored copy in the repository, the cache or the network.
 
 An *origin* is one OCI digest, Git commit or S3 object version. A *source* is an origin plus a path inside it.
 """

@@ -58,7 +58,7 @@ class GitFetcher:
         self._user_settings = cache(read_user_settings)
 
     def settings(self, origin: Origin) -> dict[str, str]:  # noqa: ARG002
-        """Return no download settings for the cache key, because the commit ID alone determines the files."""
+        """Return nothing to add to the cache key, because the commit ID alone determines the files."""
         return {}
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:

@@ -31,7 +31,7 @@ class OwnRepository:
         return isinstance(origin, GitSource) and _normalize(origin.url) in self._remotes
 
     def read(self, source: ArtifactSource) -> Package | None:
-        """Return an artifact's files from local objects, or None if they must be downloaded."""
+        """Return an artifact's files from the local Git repository, or None if they must be downloaded."""
         origin = source.origin
         if self._path is None or not isinstance(origin, GitSource) or not self._has_commit(origin.commit):
             return None

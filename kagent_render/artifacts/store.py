@@ -260,7 +260,7 @@ def restore_modes(package: Package, digest: str) -> Package | None:
 
 
 def check_vendorable(source: ArtifactSource, package: Package) -> None:
-    """Raise ArtifactError unless the package would survive a Git commit and checkout unchanged."""
+    """Raise ArtifactError unless an artifact's files would survive a Git commit and checkout unchanged."""
     if package.outside:
         raise _not_vendorable_error(
             source,

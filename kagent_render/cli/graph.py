@@ -217,7 +217,7 @@ def _row(kind: str, text: str) -> str:
 
 
 def _overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
-    """Serialize all pairs and PlatformAgents with their dependencies."""
+    """Serialize all agents and PlatformAgents with their dependencies."""
     return {
         "pairs": [_pair_json(pair) for overview in overviews for pair in overview.pairs],
         "platformAgents": [_platform_json(view) for overview in overviews for view in overview.agents],

@@ -35,7 +35,7 @@ class CliOptions(RunOptions):
     """The parsed shared options: `RunOptions` plus the flags that only commands use.
 
     Attributes:
-        locked: Check instead of writing.
+        locked: Only check that the output is up to date, and write nothing.
         format: The value of `--output`.
         color_mode: The value of `--color`.
         verbose: Show notes and do not shorten lists.
@@ -107,7 +107,7 @@ def shared_options(*selected: Decorator, formats: Sequence[str] = FORMATS) -> De
     """Add the options that all commands have. The command receives `CliOptions` as its first argument.
 
     Args:
-        selected: The other parameters from this module that the command accepts.
+        selected: The additional options and arguments, from this module, that the command accepts.
         formats: The values of `--output`. The first is the default.
     """
     parameters = [*selected, *_COMMON]

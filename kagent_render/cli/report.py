@@ -129,7 +129,7 @@ def print_json(reports: Sequence[RootReport]) -> None:
 
 
 def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
-    """Return the part of a command's JSON output that lists pairs, PlatformAgents and AgentPlugins."""
+    """Return the part of a command's JSON output that lists agents, PlatformAgents and AgentPlugins."""
     subject: dict[str, Any] = {"pairs": [_agent_to_json(it) for report in reports for it in report.pairs]}
     agents = [_agent_to_json(it) for report in reports for it in report.platform_agents]
     plugins = [_plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)]
@@ -177,7 +177,7 @@ def _agent_to_json(agent: AgentResult) -> dict[str, Any]:
 
 
 def _plugin_statuses(report: RootReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
-    """Return each plugin status with its PlatformAgent, sorted by namespace and name."""
+    """Return each AgentPlugin's status with its PlatformAgent, sorted by namespace and name."""
     if report.run is None:
         return []
     agents = report.run.preparation.agents
@@ -325,7 +325,7 @@ def describe_binding(isolation: Isolation, template: str) -> str:
 
 
 def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
-    """Yield one row per plugin with its name, status, profile and image digest."""
+    """Yield one row per plugin with its name, status, `targetProfile` and image digest."""
     statuses = agent.statuses
     name_width = max((len(printable(status.plugin.name)) for status in statuses), default=0)
     reason_width = max((len(status.reason) for status in statuses), default=0)

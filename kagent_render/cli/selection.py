@@ -29,7 +29,7 @@ from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """A compiled project. `agents` has the display name of each selected pair and PlatformAgent."""
+    """A compiled project. `agents` has the display name of each selected agent and PlatformAgent."""
 
     root: Root
     preparation: Preparation

@@ -68,7 +68,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
 
 
 def _describe(project: Selection) -> Iterator[_Json]:
-    """Yield the JSON for each selected agent. An agent that does not compile is described partially."""
+    """Yield the JSON for each selected agent. If an agent does not compile, its JSON is incomplete."""
     preparation, directory = project.preparation, project.root.assumed or project.root.prefix or "."
     for outcome in (it for it in preparation.outcomes if it.pair in project.agents):
         if isinstance(outcome, V0Agent):

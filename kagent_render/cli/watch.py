@@ -81,7 +81,7 @@ def _watch_forever(session: _WatchSession) -> NoReturn:
 def _watch(
     directories: Mapping[Path, int | None], is_relevant: Callable[[str], bool]
 ) -> Iterator[frozenset[str]]:
-    """Yield each debounced batch of changed paths, and an empty batch while nothing changes."""
+    """Yield the changed paths after each burst of edits, and empty batches while nothing changes."""
     present = [path for path, inode in directories.items() if inode is not None]
     try:
         for changes in watchfiles.watch(

@@ -107,7 +107,7 @@ def split_path(path: str) -> tuple[str, ...]:
     """Split a relative path into its components.
 
     Raises:
-        ReadError: The path is not normalized or could escape the root.
+        ReadError: The path is not normalized or could lead outside the top directory.
     """
     parts = tuple(path.split("/")) if path else ()
     if "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
@@ -224,7 +224,7 @@ class ExplicitFiles:
     contents: Mapping[str, bytes]
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """List the in-memory files for the root, or delegate to `base` for a subdirectory."""
+        """List the in-memory files if `directory` is the top directory, and otherwise the files of `base`."""
         if directory:
             return self.base.files(directory, hidden=hidden, without=without)
         return Listing(tuple(sorted(self.contents)))

@@ -1,4 +1,4 @@
-"""Combine the agents of one sandbox into a `Bundle`, and build its container environment."""
+"""Combine the settings of a sandbox's agents into one `Bundle`, and build its container environment."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ def assemble_bundle(
     runtime: str,
     binding: Provenance | None = None,
 ) -> Bundle:
-    """Build the bundle for the boundary that starts at the tree node `head`.
+    """Combine the settings of all agents in one sandbox, whose top agent is `head`.
 
     `resolved` is keyed by template `key`. `binding` is the field that binds `head` as a Dedicated agent, or
-    None if `head` is the pair's root. `runtime` is the runtime name in the image's capability record.
+    None if `head` is not a sub-agent. `runtime` is the name of the runtime in the Harness's image.
     """
     agent = _configure_agent(head, resolved, binding)
     bundle = Bundle(
@@ -164,7 +164,7 @@ def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
 def order_environment(
     adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
 ) -> tuple[EnvVar, ...]:
-    """Merge the environment variables set by the adapter, the Harness and the renderer.
+    """Merge the environment variables for models and MCP servers, the Harness's, and the renderer's own.
 
     If a name is repeated, the later of these three sources supplies the value.
     """

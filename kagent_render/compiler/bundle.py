@@ -1,4 +1,4 @@
-"""Data types for a bundle: the resolved, runtime-independent configuration of one sandbox (boundary)."""
+"""Data types for `Bundle`: the resolved, runtime-independent configuration of one sandbox."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Requirement:
 
     Attributes:
         minimum: The lowest acceptable value of a limit, such as `maxNativeAgentDepth`.
-        member: An item that the capability must list, such as `sse` for `mcpTransports`.
+        member: A value that the runtime must support, such as `sse` for `mcpTransports`.
         detail: An optional explanation for error messages.
     """
 
@@ -97,9 +97,9 @@ def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
 class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
-    For the pair's root, `name`, `description` and `provenance` come from the template. For every other
-    agent, they come from the binding. `optional_provider` is None on a `byo` Harness, or if only the name
-    of the ModelConfig is known.
+    For the top agent, `name`, `description` and `provenance` come from the template. For a sub-agent, they
+    come from its binding. `optional_provider` is None on a `byo` Harness, or if only the name of the
+    ModelConfig is known.
     """
 
     path: str
@@ -132,11 +132,11 @@ class AgentConfiguration:
 
 @value_class
 class Bundle:
-    """The resolved configuration of one boundary.
+    """The resolved configuration of one sandbox.
 
-    `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
-    `on_kagent_runtime` is true if the boundary runs on kagent-runtime, which neither calls the kagent
-    controller nor downloads skills. `stock` is true if kagent's controller runs the boundary.
+    `path` names the Dedicated sub-agent, such as `reviewer/critic`, or is empty for the top agent's sandbox.
+    `on_kagent_runtime` is true if the sandbox runs on kagent-runtime, which neither calls the kagent
+    controller nor downloads skills. `stock` is true if kagent's controller runs the sandbox.
     """
 
     namespace: str
@@ -170,7 +170,7 @@ class Bundle:
         return () if self.on_kagent_runtime else member.skills
 
     def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
-        """Yield the providers' public API addresses. kagent allows egress to them even with `baseUrl`."""
+        """Yield the providers' public API addresses. kagent allows these even if `baseUrl` is set."""
         if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
             yield from (
                 (provider.public_origin, provider) for provider in self.providers if provider.public_origin

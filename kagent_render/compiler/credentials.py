@@ -37,7 +37,7 @@ from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain
 Environment = Mapping[str, EnvVar]
 BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
 Scope = Callable[[Destination], str]
-"""Returns the name under which a server's credentials are grouped. See `credential_scope`."""
+"""Returns the `host` or `host:port` to which a server's credentials are sent. See `credential_scope`."""
 
 MAX_HEADERS: Final = 16
 """The maximum number of headers that one Substrate egress rule can replace."""
@@ -134,7 +134,7 @@ def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
 
 
 def credential_scope(bundle: Bundle) -> Scope:
-    """Return a function that gives the same name to all destinations that receive the same credentials.
+    """Return a function that maps a server to the `host` or `host:port` name that its credentials apply to.
 
     kagent 1.0 keeps the credentials of each port apart, so the name is `host:port`, or `host` for port 443.
     In earlier API versions, all ports of a host share their credentials, and the name is `host`.

@@ -1,4 +1,4 @@
-"""Derive egress origins (`scheme://host:port`) from URLs and artifact sources."""
+"""Work out the `scheme://host:port` that an egress policy must allow for a URL or an artifact."""
 
 from __future__ import annotations
 

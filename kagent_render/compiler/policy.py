@@ -10,7 +10,7 @@ from kagent_render.common.values import value_class
 
 @value_class
 class Policy:
-    """Settings that apply to every pair in a project. None means unset."""
+    """Settings that apply to every agent in a project. None means unset."""
 
     target: str
     controller_name: str = "kagent-controller"

@@ -1,7 +1,7 @@
-"""Compile parsed manifests into pairs and PlatformAgents. The caller supplies all I/O.
+"""Compile the agents and PlatformAgents that parsed manifests define. The caller supplies all I/O.
 
-`prepare` validates the documents (`api`), matches templates with Harnesses (`graph`), resolves their
-references (`compile`) and builds an ActorTemplate for each boundary (`target`). PlatformAgents and their
+`prepare` validates the documents (`manifests`), matches templates with Harnesses (`tree`), resolves their
+references (`resolve`) and builds an ActorTemplate for each sandbox (`targets`). PlatformAgents and their
 plugins are compiled separately (`agentplugin`).
 """
 
@@ -88,11 +88,11 @@ Diagnose = Callable[[CompiledPair, DigestedInventory], list[Diagnostic]]
 
 @value_class
 class PairOutcome:
-    """The result of compiling one pair.
+    """The result of compiling one agent.
 
     Attributes:
-        compiled: The compiled pair, or None if it has errors.
-        blocked: True if the pair depends on an invalid document.
+        compiled: The compiled agent, or None if it has errors.
+        blocked: True if the agent depends on an invalid document.
         attempted: The compiler's output even if it has errors, or None if compilation could not start.
     """
 
@@ -106,9 +106,9 @@ class PairOutcome:
 
 @value_class
 class Preparation:
-    """The compiled pairs and PlatformAgents of a project.
+    """The compiled agents and PlatformAgents of a project.
 
-    `diagnostics` covers documents and pairs. Diagnostics about PlatformAgents and plugins are in `agents`.
+    Diagnostics about PlatformAgents and their plugins are in `agents`. All others are in `diagnostics`.
     """
 
     documents: tuple[Document, ...]
@@ -129,7 +129,7 @@ class Preparation:
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:
-        """The pairs, followed by the kagent 0.x agents."""
+        """The result of compiling each agent, with the kagent 0.x agents last."""
         return (*self.pairs, *self.v0_agents)
 
     @property
@@ -139,7 +139,7 @@ class Preparation:
 
     @property
     def all_diagnostics(self) -> list[Diagnostic]:
-        """The diagnostics of documents, pairs, PlatformAgents and plugins."""
+        """The diagnostics of documents, agents, PlatformAgents and plugins."""
         return deduplicate([*self.diagnostics, *self.agents.errors, *self.agents.diagnostics])
 
 
@@ -158,12 +158,12 @@ def prepare(
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
     diagnose: Diagnose = lambda compiled, _: compiled.diagnostics,
 ) -> Preparation:
-    """Compile every pair and PlatformAgent that the documents define.
+    """Compile every agent and PlatformAgent that the documents define.
 
     Args:
         documents: The parsed manifests of one project.
         config: The configuration of the project.
-        records: The capability records to check the pairs against.
+        records: The features that each runtime supports, to check the agents against.
         fetch: Returns the content of artifacts.
         resolve: Resolves the image references of plugins.
         pins: The tool pins of the project.
@@ -172,7 +172,7 @@ def prepare(
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
-        diagnose: Returns the diagnostics of a pair's boundaries. Callers can pass a caching version.
+        diagnose: Returns the diagnostics of an agent's sandboxes. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
     v0_agents: tuple[V0Agent, ...] = ()
@@ -321,10 +321,10 @@ def _mark_blocked(
     *,
     block_all: bool,
 ) -> Iterator[PairGraph]:
-    """Yield each pair's graph, marked `blocked` if the pair depends on an object with an error.
+    """Yield each agent's tree of sub-agents, marked `blocked` if it depends on an object with an error.
 
-    Blocked pairs are not compiled. `block_all` blocks every pair, and is set when a capability record
-    could not be loaded.
+    Blocked agents are not compiled. `block_all` blocks every agent, and is set when a file listed in
+    `spec.capabilities` could not be loaded.
     """
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
     for graph in graphs:
@@ -336,7 +336,7 @@ def _mark_blocked(
 def _dependencies(
     graph: PairGraph, resolutions: Mapping[str, Resolution], config: RenderConfig
 ) -> Iterator[ObjectRef]:
-    """Yield a pair's RenderConfig, Harness and AgentTemplates, and the objects that the templates use.
+    """Yield an agent's RenderConfig, Harness and AgentTemplates, and the objects that the templates use.
 
     If a template's references could not be resolved, only the template itself is yielded.
     """
@@ -352,7 +352,7 @@ def _dependencies(
 
 @value_class
 class CompileContext:
-    """The inputs that all pairs of a project share."""
+    """The inputs that all agents of a project share."""
 
     digested: DigestedInventory
     policy: Policy
@@ -365,7 +365,7 @@ class CompileContext:
 def compile_pair(
     graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
 ) -> PairOutcome:
-    """Compile a pair into one ActorTemplate per boundary, collecting any diagnostics.
+    """Compile an agent into one ActorTemplate per sandbox, collecting any diagnostics.
 
     `resolutions` maps each template's `key` to its resolved model, prompt, tools and skills.
     """
@@ -444,7 +444,7 @@ def _compile_boundaries(
     record: CapabilityRecord,
     context: CompileContext,
 ) -> tuple[Boundaries, list[Diagnostic]]:
-    """Run the adapter for each sandbox. Every input used here must be part of the `CompileCache` key."""
+    """Configure each sandbox's runtime. Every input used here must be part of the `CompileCache` key."""
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
     image = effective_image(harness, policy)
@@ -472,7 +472,7 @@ def _compile_boundaries(
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:
     """Locate the `spec.tools` entry that binds the sub-agent `head` to its parent, for diagnostics.
 
-    Return None if `head` is the pair's root agent.
+    Return None if `head` is not a sub-agent.
     """
     if head.parent is None or head.tool is None:
         return None

@@ -33,7 +33,7 @@ def preview_config(config: RenderConfig) -> RenderConfig:
 def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     """Replace loopback addresses in model and MCP URLs, because egress rules cannot hold IP addresses.
 
-    Return the new inventory and a warning for each replaced address.
+    Return the updated objects and a warning for each replaced address.
     """
     warnings = []
 
@@ -64,7 +64,7 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
 
 
 def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
-    """Switch Harnesses to kagent-runtime. Return the new inventory and a warning per omitted feature."""
+    """Switch Harnesses to kagent-runtime. Return the updated objects and a warning per omitted feature."""
     harnesses, warnings = dict(inventory.harnesses), []
     for key, harness in inventory.harnesses.items():
         if harness.variant is Variant.BYO:
@@ -84,7 +84,7 @@ def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagno
 
 
 def map_templates(inventory: Inventory, change: Callable[[AgentTemplate], AgentTemplate]) -> Inventory:
-    """Return an inventory in which `change` was applied to every template, including inline ones."""
+    """Return a copy of a project's objects with `change` applied to every template, even inline ones."""
     agents = {
         key: agent if isinstance(agent.template, str) else replace(agent, template=change(agent.template))
         for key, agent in inventory.agents.items()

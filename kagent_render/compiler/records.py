@@ -1,4 +1,4 @@
-"""Load a project's capability records: the built-in ones and those listed in `spec.capabilities`."""
+"""Load the lists of runtime features (capability records), both built-in and from `spec.capabilities`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from kagent_render.manifests.hub import Harness
 
 @value_class
 class RecordSet:
-    """The capability records that apply to a project.
+    """A project's capability records, which list the features that each runtime supports.
 
     Attributes:
         known: All valid records, built-in and custom.
@@ -43,7 +43,7 @@ class RecordSet:
 
 
 def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[CapabilityRecord]) -> RecordSet:
-    """Load the files that `spec.capabilities` matches and add them to the built-in records."""
+    """Load the lists of runtime features that `spec.capabilities` matches, along with the built-in ones."""
     loader = _RecordLoader(built_in)
     paths, errors = find_record_files(reader, config)
     for path in paths:
@@ -52,7 +52,7 @@ def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[Capabi
 
 
 class _RecordLoader:
-    """Loads capability records, rejecting any that repeat another record's name or runtime image."""
+    """Loads lists of runtime features, rejecting any that repeat another list's name or runtime image."""
 
     def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
         self.known = {record.name: record for record in built_in}
@@ -62,7 +62,7 @@ class _RecordLoader:
         self._images = {(record.adapter, image): record for record in built_in for image in record.images}
 
     def add_file(self, reader: Reader, path: str) -> None:
-        """Load the single capability record in a YAML file, adding any problems to `errors`."""
+        """Load one runtime's list of features from a YAML file, adding any problems to `errors`."""
         try:
             documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
         except ReadError as error:
@@ -172,9 +172,9 @@ def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Dia
 
 
 def _unreadable_directory_error(error: ReadError) -> Diagnostic:
-    """Build the error for an unreadable directory that may contain capability records.
+    """Build the error for an unreadable directory that `spec.capabilities` may match.
 
-    If the directory were skipped, an image might be checked against a more permissive default record.
+    If the directory were skipped, an image might wrongly be assumed to support the default features.
     """
     return Diagnostic(
         Reason.CONFIG_INVALID,
@@ -187,7 +187,7 @@ def _unreadable_directory_error(error: ReadError) -> Diagnostic:
 def check_records_used(
     records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
 ) -> Iterator[Diagnostic]:
-    """Warn about custom records that match no Harness or are missing from `spec.capabilities`."""
+    """Warn about a project's capability files that match no Harness or are not in `spec.capabilities`."""
     runtimes = {
         (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
         for harness in harnesses

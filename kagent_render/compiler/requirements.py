@@ -1,4 +1,4 @@
-"""Work out which runtime features a sandbox needs, and check them against a capability record."""
+"""Work out which runtime features a sandbox needs, and check that its runtime supports them."""
 
 from __future__ import annotations
 
@@ -178,8 +178,8 @@ def check_requirements(
 ) -> list[Diagnostic]:
     """Report features that a sandbox needs but that its runtime lacks or has not been tested with.
 
-    If the capability record or the adapter does not support a feature, every field that needs it gets an
-    error. If the record marks it `unproven`, only the first such field gets a warning.
+    If the runtime or its configuration format lacks a feature, every field that needs it gets an
+    error. If it is untested (`unproven`), only the first such field gets a warning.
     """
     denied = [need for need in requirements if record.denies(need)]
     inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]

@@ -1,4 +1,4 @@
-"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many pairs use it."""
+"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many agents use it."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class UsedInput:
 class ResolvedTemplate:
     """A template with all references resolved. `servers` is keyed by index in `spec.tools`.
 
-    `harness_models` and `egress_policies` are set only for the root of a pair, by `resolve_root`.
+    `harness_models` and `egress_policies` are set only for the top agent, by `resolve_root`.
     """
 
     template: AgentTemplate
@@ -86,7 +86,7 @@ def resolve_template(
     """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 
     `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
-    Pass the same `providers` dictionary for all templates of an inventory to resolve each model only once.
+    Pass the same `providers` dictionary for all templates of a project to resolve each model only once.
     """
     resolver = _Resolver(template, inventory, digests, {} if providers is None else providers)
     model_field = Provenance(template.document, ("spec", "modelConfig", "name"))

@@ -61,7 +61,7 @@ def qualify_service_names(inventory: Inventory, policy: Policy) -> Inventory:
 
 
 def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
-    """Report RenderConfig settings that are required to compile a pair but are missing or invalid."""
+    """Report RenderConfig settings that are required to compile an agent but are missing or invalid."""
     if config.target is None:
         yield _config_error(
             config,
@@ -158,7 +158,7 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
 
 
 def effective_image(harness: Harness, policy: Policy) -> str:
-    """Return the runtime image of a Harness, the configured default for its variant, or an empty string."""
+    """Return the runtime image of a Harness, the project's default for its runtime, or an empty string."""
     return harness.image or policy.images.get(harness.variant, "")
 
 

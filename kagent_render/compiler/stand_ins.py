@@ -47,7 +47,7 @@ _KINDS: Final = {
 
 
 def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
-    """Add a placeholder for each missing object. Return the new inventory and a warning per reference."""
+    """Add a placeholder for each missing object. Return all objects and a warning per reference."""
     tables: dict[str, dict[Any, Any]] = {it: dict(getattr(inventory, it)) for it, _ in _KINDS.values()}
     warnings = []
     for referrer, field, kind, name in _find_references(inventory):

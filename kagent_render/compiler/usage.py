@@ -1,4 +1,4 @@
-"""Find out which pairs and artifacts are still needed, without compiling anything.
+"""Find out which agents and artifacts are still needed, without compiling anything.
 
 The results decide which files may be deleted, so invalid documents are taken into account as far as possible.
 """
@@ -31,7 +31,7 @@ _PAIR_KINDS: Final = ("Agent", "AgentTemplate", "Harness")
 
 
 def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
-    """Find the pairs and PlatformAgents that the documents define, including invalid ones."""
+    """Find the agents and PlatformAgents that the documents define, including invalid ones."""
     inventory, _ = decode_documents(documents)
     candidates = find_candidates(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
@@ -81,7 +81,7 @@ class ArtifactUses:
 def find_artifact_uses(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> ArtifactUses:
-    """Find the artifact references of all pairs, including pairs that would fail to compile."""
+    """Find the artifact references of all agents, including agents that would fail to compile."""
     decoded, diagnostics = decode_documents(documents, decode_one)
     digested, digest_errors = digest_specs(decoded)
     inventory = digested.inventory
@@ -100,7 +100,7 @@ def find_artifact_uses(
 
 
 def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
-    """Return the templates that the pairs use, keyed by namespace and `AgentTemplate.key`."""
+    """Return the templates that the agents use, keyed by namespace and `AgentTemplate.key`."""
     return {
         (node.template.namespace, node.template.key): node.template
         for graph in graphs
@@ -124,7 +124,7 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
 def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
     """Yield the labels and Harness names of each AgentTemplate and Agent that failed validation.
 
-    These identify the template's pairs, which can then be reported as failed instead of deleted.
+    These identify the agents that use the template, which can then be reported as failed instead of deleted.
     """
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
@@ -137,7 +137,7 @@ def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) 
 def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
     """Yield the label selector of each Harness that failed validation.
 
-    The selector identifies the Harness's pairs, which can then be reported as failed instead of deleted.
+    The selector identifies the Harness's agents, which can then be reported as failed instead of deleted.
     """
     for document, namespace, name in _invalid_documents("Harness", documents, inventory):
         yield BrokenHarness(namespace, name, _read_selector(document))

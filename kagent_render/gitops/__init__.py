@@ -1,1 +1,1 @@
-"""The Argo CD plugin, and output branches."""
+"""The Argo CD plugin, and the code that commits rendered output to a separate branch."""

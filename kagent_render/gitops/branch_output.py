@@ -1,4 +1,4 @@
-"""Plan the file changes that make an output branch a snapshot of a source commit.
+"""Work out the file changes that bring the branch of rendered output up to date with a source commit.
 
 For each project, the branch has the output directory, the vendored skills and a copy of the configuration.
 The copied configurations record which directories `commit` manages, so it can find the output of a project

@@ -94,7 +94,7 @@ class Diagram:
 
 
 def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diagram:
-    """Build a diagram of all pairs and PlatformAgents. If `brief` is true, omit their dependencies."""
+    """Build a diagram of all agents and PlatformAgents. If `brief` is true, omit their dependencies."""
     diagram = Diagram()
     for overview in overviews:
         builder = _DiagramBuilder(diagram, overview, brief=brief)
@@ -117,7 +117,7 @@ class _DiagramBuilder:
         self._brief = brief
 
     def add_pair(self, pair: PairView) -> None:
-        """Add a box for the pair, a nested box per boundary, and a vertex per agent."""
+        """Add a box for the agent, a nested box per sandbox, and a node for it and each sub-agent."""
         outer = self._add_box(
             self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
         )

@@ -1,4 +1,4 @@
-"""Find the pairs and PlatformAgents that a change to an object, file, artifact or image would affect.
+"""Find the agents and PlatformAgents that a change to an object, file, artifact or image would affect.
 
 A route is a chain of references that ends at an agent, such as Secret -> ModelConfig -> AgentTemplate. An
 agent is affected if one of its routes contains the queried object.
@@ -18,10 +18,10 @@ _Route = tuple[str | None, tuple[Dependency, ...]]
 
 @dataclass(frozen=True, slots=True)
 class DependencyChain:
-    """A chain of references, each as `KIND/NAME`, from the queried object to a pair or PlatformAgent.
+    """A chain of references, each as `KIND/NAME`, from the queried object to an agent or PlatformAgent.
 
-    `agent` names the affected sub-agent (by binding path) or plugin. It is None if the whole pair or
-    PlatformAgent is affected.
+    `agent` names the affected sub-agent (by path, such as `reviewer/critic`) or plugin. It is None if the
+    whole agent or PlatformAgent is affected.
     """
 
     steps: tuple[str, ...]

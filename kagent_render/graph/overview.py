@@ -1,6 +1,6 @@
 """Summarize a project's agents, runtimes and dependencies for the `graph` command.
 
-Every output format is drawn from an Overview. It includes pairs that failed to compile.
+Every output format is drawn from an Overview. It includes agents that failed to compile.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ ALL_TOOLS = "all tools"
 """Shown in place of tool names for a binding that selects every tool of an MCP server."""
 
 Marked = frozenset[tuple[str, str]]
-"""Nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name)."""
+"""The diagram nodes to highlight, as (agent, sub-agent path like `a/b`) or (PlatformAgent, plugin name)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +80,10 @@ class Dependency:
 
 @dataclass(frozen=True, slots=True)
 class AgentView:
-    """An agent in a pair's tree, as shown by `kagent-render graph`.
+    """An agent or sub-agent, as shown by `kagent-render graph`.
 
-    `path` is the agent's binding path, `parent` is that of its parent, and `boundary` is that of the top
-    agent in its sandbox. `template_kind` is `Agent` for an inline template.
+    `path` is the sub-agent's path, such as `reviewer/critic`. `parent` is the path of its parent, and
+    `boundary` is that of the top agent in its sandbox. `template_kind` is `Agent` for an inline template.
     """
 
     path: str
@@ -99,10 +99,10 @@ class AgentView:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeView:
-    """One boundary of a pair, as shown by `kagent-render graph`.
+    """One sandbox of an agent, as shown by `kagent-render graph`.
 
-    `bindings` describes the request headers to which the egress gateway adds credentials. If the pair failed
-    to compile, the only field set is `path`, the binding path of the boundary's top agent.
+    `bindings` describes the request headers to which the egress gateway adds credentials. If the agent failed
+    to compile, the only field set is `path`, which names the sandbox's top agent.
     """
 
     path: str
@@ -113,7 +113,7 @@ class RuntimeView:
 
 @dataclass(frozen=True, slots=True)
 class HarnessView:
-    """A pair's Harness. `variant` is empty if the Harness is missing or invalid.
+    """An agent's Harness. `variant`, its type of runtime, is empty if the Harness is missing or invalid.
 
     A kagent 0.x agent has no Harness, so `name` is empty too.
     """
@@ -125,15 +125,15 @@ class HarnessView:
 
     @property
     def label(self) -> str:
-        """The name, followed by the variant if it is known."""
+        """The Harness's name, followed by its type of runtime, such as `claude`, if that is known."""
         return f"{self.name} ({self.variant})" if self.variant else self.name
 
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair with its agents and boundaries. If it failed to compile, `problem` is the reason code.
+    """An agent with its sub-agents and sandboxes. If it failed to compile, `problem` is the reason code.
 
-    `agent_source` is the file of the kagent 1.0 Agent that declares the pair, if there is one.
+    `agent_source` is the file of the kagent 1.0 Agent object, if there is one.
     """
 
     pair: PairRef
@@ -144,11 +144,11 @@ class PairView:
     agent_source: str | None = None
 
     def children_of(self, path: str) -> tuple[AgentView, ...]:
-        """Return the direct sub-agents of the agent at a binding path."""
+        """Return the direct sub-agents of the agent at a path such as `reviewer/critic`."""
         return tuple(agent for agent in self.agents if agent.parent == path)
 
     def runtime(self, path: str) -> RuntimeView:
-        """Return the runtime of the boundary at a binding path."""
+        """Return the sandbox whose top agent is at a path such as `reviewer/critic`."""
         return next((runtime for runtime in self.runtimes if runtime.path == path), RuntimeView(path))
 
 
@@ -187,7 +187,7 @@ class DeclaredObject:
 
 @dataclass(frozen=True, slots=True)
 class Overview:
-    """The pairs and PlatformAgents of one project.
+    """The agents and PlatformAgents of one project.
 
     Attributes:
         config: The path of the RenderConfig.
@@ -195,7 +195,7 @@ class Overview:
         objects: Every object defined in the project.
         root: The project's display name. It is set only when several projects are drawn together.
         marked: The agents and plugins to highlight.
-        names: The display name of each pair and PlatformAgent.
+        names: The display name of each agent and PlatformAgent.
     """
 
     pairs: tuple[PairView, ...] = ()
@@ -208,7 +208,7 @@ class Overview:
     names: Mapping[Owner, str] = field(default_factory=dict)
 
     def display_name(self, view: PairView | PlatformView) -> str:
-        """Return a pair's or PlatformAgent's name, prefixed with its project if several are drawn."""
+        """Return an agent's or PlatformAgent's name, prefixed with its project if several are drawn."""
         owner = view.pair if isinstance(view, PairView) else view.agent
         name = self.names.get(owner, str(owner))
         return f"{self.root}: {name}" if self.root else name
@@ -381,7 +381,7 @@ def _plugin_view(plugin: AgentPlugin, compiled: CompiledAgent | None, preparatio
 
 
 def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
-    """Return the reason code that explains why a pair failed, taken from its first false status condition."""
+    """Return the reason code for why an agent failed, taken from its first false status condition."""
     conditions = derive_conditions(diagnostics, blocked=blocked)
     return next((condition.reason for condition in conditions if not condition.status), "Blocked")
 

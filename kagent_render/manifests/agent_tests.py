@@ -64,7 +64,7 @@ class DatasetSpec(_Model):
 
 
 class Transcript(_Model):
-    """The recorded result of one test case. `digest` covers the case and everything that the model sees.
+    """The recorded result of one test case.
 
     `digest` covers the case and everything that the model sees. `other_model` is true if `--model` replaced
     a configured model, and `other_endpoint` if `--base-url` replaced its provider.

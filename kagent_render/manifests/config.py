@@ -224,7 +224,7 @@ class RenderConfig:
     preview: bool = False
     """True if the agents are compiled only to run on this machine. Only `Project.preview` sets this."""
     replaces_runtimes: bool = False
-    """True if kagent-runtime replaces kagent's stock runtimes. Only `Project.preview` sets this."""
+    """True if kagent-runtime replaces kagent's own runtimes. Only `Project.preview` sets this."""
 
     @property
     def locks_only(self) -> bool:

@@ -175,7 +175,7 @@ def decode_documents(
     `Inventory.deferred_errors`, to be reported only if another object references them. Errors in
     a ModelConfig or MCP server that no agent uses become warnings.
 
-    `decode_one` validates a single manifest. A caller can pass a version that uses a cache.
+    `decode_one` validates a single manifest. A caller can replace it with a function that uses a cache.
     """
     builder = _InventoryBuilder()
     for document in documents:

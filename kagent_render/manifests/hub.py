@@ -69,7 +69,7 @@ class ManifestObject:
 
 
 class Variant(StrEnum):
-    """The runtime that a Harness selects."""
+    """The type of runtime that a Harness selects, such as `claude` or `codex`."""
 
     PYTHON = "python"
     KAGENT = "kagent"
@@ -303,7 +303,7 @@ class AgentTemplate(ManifestObject):
     output_schema_strict: bool = False
 
     def __post_init__(self) -> None:
-        """Let diagnostics for a kagent 1.0 template accept the field paths of the `kagent.dev` API."""
+        """Map the field paths of the older `kagent.dev` API to a kagent 1.0 template's, for diagnostics."""
         if self.is_v1:
             translate = _inline_template_field if self.is_inline else _v1_template_field
             object.__setattr__(self, "document", translate_fields(self.document, translate))
@@ -566,7 +566,7 @@ class Inventory:
 
     Attributes:
         mcp_servers: RemoteMCPServers and MCPServers.
-        broken: Objects that exist but are invalid. A pair that refers to one fails, but does not
+        broken: Objects that exist but are invalid. An agent that refers to one fails, but does not
             misleadingly report the object as missing.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
         tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their

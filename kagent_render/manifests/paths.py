@@ -27,7 +27,7 @@ CONFIG_KIND: Final = "RenderConfig"
 
 
 def has_valid_path(pair: PairRef) -> bool:
-    """Return whether `namespace/harness/template` is usable as a pair's output directory.
+    """Return whether `namespace/harness/template` is usable as an agent's output directory.
 
     Each part must look like a Kubernetes name. The Harness must not be named `kustomization.yaml`, because
     the namespace's directory has a file with that name.
@@ -47,5 +47,5 @@ TEST_DIRECTORY: Final = ".kagent/tests"
 
 
 def object_name(pair: PairRef) -> str:
-    """Return the name of a pair's PreparedRevision."""
+    """Return the name of an agent's PreparedRevision."""
     return f"{pair.template}-{pair.harness}"

@@ -1,7 +1,7 @@
 """The table of model providers and their options.
 
-To add an option, list it here and in the provider's manifest model. kagent-runtime must then read it, and its
-capability record must name it.
+To add an option, list it here and in the provider's manifest model. kagent-runtime must then read it, and the
+runtime's file in `compiler/capabilities/catalog/` must name it.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ Category = Literal["url", "connection", "limit", "tuning", "setting"]
 
 @value_class
 class Option:
-    """One field of a provider's block in a ModelConfig.
+    """One field of a provider's settings in a ModelConfig, such as `spec.openAI.temperature`.
 
     Attributes:
         key: The name in the runtime's configuration, or None if the field is not written there.
         category: `url` and `connection` say how to reach the model. Any other field is a model option, which
-            the runtime's capability record must list. A review treats a `tuning` change as neutral. Raising a
+            the runtime must list as supported. A review treats a `tuning` change as neutral. Raising a
             `limit`, or changing any other option, widens access.
         form: How to write the value. `number` parses a decimal string, `always` writes the key even if the
             field is unset, `unless default` omits `default`, and `guardrail` keeps Bedrock's key order.
@@ -45,9 +45,9 @@ class ProviderInfo:
     Attributes:
         block: The ModelConfig field that contains the provider's settings.
         runtime_type: The model's `type` in the runtime's configuration.
-        options: The fields of the block, in the order in which kagent's controller writes them.
+        options: The provider's settings, in the order in which kagent's controller writes them.
         endpoint_field: The field that determines the endpoint.
-        default_endpoint: The URL of the public API. If there is one, the block is optional.
+        default_endpoint: The URL of the public API. If there is one, the provider's settings are optional.
         example_region: A valid value of `endpoint_field`, if that field is a region.
         key_variable: The environment variable from which the runtime reads the API key.
         key_headers: The `(header, prefix)` pairs in which the provider's Python client sends the key.

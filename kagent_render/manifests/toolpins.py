@@ -69,7 +69,7 @@ class _PinFile(StrictModel):
 
 @value_class
 class PinnedTool:
-    """One tool of a pin.
+    """One pinned (reviewed) tool of an MCP server.
 
     Attributes:
         definition: The tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format.

@@ -66,7 +66,7 @@ class Survey:
     Attributes:
         objects: The kagent and kube-agents objects, as they are deployed. If a kustomization cannot be
             built, its objects are read from the source files.
-        entrypoints: The builds found in the directory, the Flux and Argo CD objects elsewhere in the
+        entrypoints: The entry points found in the directory, the Flux and Argo CD objects elsewhere in the
             repository that deploy it, and the Helm charts that define agents.
         diagnostics: The files and entry points that could not be read or built.
         namespace: The namespace for objects that have none, or None if no default is needed.
@@ -163,7 +163,7 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     `namespace` is for objects that have none. By default, it is the one that most other objects use.
 
     Raises:
-        RenderError: Deployers conflict in a way that projects in this directory cannot resolve.
+        RenderError: Flux or Argo CD objects conflict in a way that projects in this directory cannot resolve.
     """
     survey = _survey(RunOptions(path, namespace=namespace, use_cache=False)) if path.is_dir() else None
     if survey:

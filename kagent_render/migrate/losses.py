@@ -40,7 +40,7 @@ def lossy(document: Document, field: FieldPath, message: str, hint: str | None =
 
 
 def is_shell_warning(diagnostic: Diagnostic) -> bool:
-    """Return whether a diagnostic is the warning about the stock runtime's shell, which every Agent gets."""
+    """Return whether a diagnostic is the warning about the shell tool that kagent 1.0 gives every Agent."""
     return diagnostic.reason is Reason.MIGRATION_LOSSY and diagnostic.field == format_pattern(DECLARATIVE)
 
 

@@ -87,7 +87,7 @@ class Build:
 
     @property
     def place(self) -> tuple[Unit, str | None, str, str]:
-        """A key that is equal for objects with the same unit, namespace, name prefix and name suffix."""
+        """A key shared by objects that are deployed together with one namespace, name prefix and suffix."""
         return self.unit, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:

@@ -84,7 +84,7 @@ def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str,
 
 
 class _Overlay:
-    """Converts one kustomization or deployer file, and the patch files that it lists.
+    """Converts the file of a kustomization or a Flux or Argo CD object, and the patches that it lists.
 
     `objects` maps each 0.x object that the file can affect to its converter, or to None if it is unconverted.
     """

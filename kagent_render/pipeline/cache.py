@@ -220,7 +220,7 @@ def program_fingerprint() -> str:
 
 
 def encode_pair(revision: str, files: Mapping[str, bytes]) -> bytes:
-    """Serialize a pair as a JSON line with its revision and file sizes, followed by the file contents."""
+    """Serialize an agent as a JSON line with its revision and file sizes, followed by the file contents."""
     head = json.dumps([revision, {path: len(content) for path, content in files.items()}])
     return b"\n".join([head.encode(), b"".join(files.values())])
 
@@ -233,7 +233,7 @@ def decode_pair(content: bytes) -> tuple[str, dict[str, bytes]]:
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:
-    """Return the part of the cache key that all pairs share: the installed code and the RenderConfig."""
+    """Return the part of the cache key that all agents share: the installed code and the RenderConfig."""
     settings = [dataclasses.asdict(policy), config.retention.protect, config.replaces_runtimes]
     return cache_key([program_fingerprint(), *settings])
 
@@ -250,7 +250,7 @@ class CompileCache:
         self._prefix = ""
 
     def diagnose(self, compiled: CompiledPair, digested: DigestedInventory) -> list[Diagnostic]:
-        """Return the diagnostics of a pair's boundaries, compiling them only on a cache miss."""
+        """Return the diagnostics of an agent's sandboxes, compiling them only on a cache miss."""
         if not self._prefix:
             # Secret manifests can cause diagnostics without affecting the rendered files.
             inventory = digested.inventory

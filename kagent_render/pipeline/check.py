@@ -77,7 +77,7 @@ class RootRun:
 
 
 def check_root(root: Root, options: RunOptions, progress: Progress, *, deploying: bool = False) -> RootReport:
-    """Plan a project's output, and report how its rendered files differ from the plan.
+    """Compile a project, and report how its rendered files differ from what `render` would write.
 
     Set `deploying` if the output is about to be applied to a cluster.
     """
@@ -192,7 +192,7 @@ def plan_and_compare(
     agents: Sequence[AgentResult],
     output: OutputReader,
 ) -> RootRun:
-    """Plan the output directory of a compiled project, and compare the plan with `output`."""
+    """Work out which files a project's output directory should contain, and compare them with `output`."""
     config = root.config
     assert config is not None
     plan = plan_directory(agents, preparation, config, output)

@@ -50,11 +50,11 @@ _MAX_LISTED_AGENTS: Final = 3
 
 
 class Drift:
-    """How an output directory differs from a plan. `output` is read only by the constructor.
+    """How an output directory differs from the expected files. `output` is read only by the constructor.
 
     Attributes:
         comparison: The paths that differ, relative to the output directory.
-        by_owner: The diagnostics of each pair and PlatformAgent in the plan.
+        by_owner: The diagnostics of each agent and PlatformAgent that should have output.
         general: The diagnostics about all other files, such as those of deleted agents.
         blocked: The errors that forbid overwriting an agent's files: a lock from a newer release, or an
             artifact that does not match its locked digest.
@@ -254,7 +254,7 @@ class Drift:
                 yield self._report(path, Reason.OUTPUT_DRIFT, message, owner)
 
     def _check_shared_files(self) -> Iterator[Diagnostic]:
-        """Report drift in files that belong to no single agent, such as the top-level kustomization.
+        """Report outdated files that belong to no single agent, such as the top-level kustomization.
 
         Nothing is reported if a lock was added or deleted, because these files are then expected to differ.
         """

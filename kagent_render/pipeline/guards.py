@@ -134,7 +134,7 @@ def _read_recent_commits(root: Root, config: RenderConfig) -> Iterator[Sources]:
 
 
 def find_removed_owners(comparison: Comparison) -> list[Owner]:
-    """List the pairs and PlatformAgents whose locks a write would delete."""
+    """List the agents and PlatformAgents whose locks a write would delete."""
     locks = (classify_path(path) for path in comparison.orphaned if path.endswith(f"/{LOCK}"))
     return [lock.owner for lock in locks if lock and lock.owner]
 

@@ -1,4 +1,4 @@
-"""Build the files of each compiled pair and PlatformAgent, and the plan of the output directory."""
+"""Build the files of each compiled agent and PlatformAgent, and list all expected output files."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _MAX_OBJECT_BYTES: Final = 1_048_576
 
 
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
-    """Return one result for each pair and PlatformAgent, including those that failed to compile."""
+    """Return one result for each agent and PlatformAgent, including those that failed to compile."""
     root_key = root_cache_key(preparation.policy, config)
     names = Counter((it.pair.namespace, object_name(it.pair)) for it in preparation.pairs)
     return [
@@ -151,7 +151,7 @@ def check_objects(
 def plan_directory(
     agents: Sequence[AgentResult], preparation: Preparation, config: RenderConfig, output: OutputReader
 ) -> OutputPlan:
-    """Plan the output directory, whose current content is `output`.
+    """Work out which files the output directory should contain. `output` is its current content.
 
     Agents that failed keep their existing files. An error that belongs to no agent, such as invalid YAML,
     can make an agent look deleted. After such an error, agents without a manifest keep their files too.

@@ -24,7 +24,7 @@ from kagent_render.pipeline.sync import report_unmanaged, write_plan
 def plan_root(
     root: Root, options: RunOptions, progress: Progress, *, keep_going: bool, allow_empty: bool
 ) -> RootReport:
-    """Compile a project and plan its output in the working tree. See `Project.plan` for the arguments."""
+    """Compile a project and work out which files to write. See `Project.plan` for the arguments."""
     config = root.config
     if config is None:
         return RootReport(root, (), root.diagnostics, (), aborted=True)
@@ -69,8 +69,8 @@ def plan_write(
 ) -> tuple[RootReport, list[RootRun]]:
     """Decide what may be written, and return the report and the final result of `compare`.
 
-    An agent whose existing files must not be overwritten, such as a lock from a newer release, counts as
-    failed. The caller must not write the output if the report is `aborted`.
+    An agent counts as failed if its files must not be overwritten, for example because a newer release wrote
+    its lock. The caller must not write the output if the report is `aborted`.
 
     Args:
         agents: The compiled agents.

@@ -38,10 +38,10 @@ _ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) f
 
 @dataclass(frozen=True, slots=True)
 class AgentResult:
-    """The result of rendering a pair or a PlatformAgent.
+    """The result of rendering an agent or a PlatformAgent.
 
     Attributes:
-        outcome: The compiled pair or PlatformAgent.
+        outcome: The compiled agent or PlatformAgent.
         diagnostics: The problems that determine its status conditions.
         revision: The revision digest, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
@@ -80,14 +80,14 @@ class RootReport:
     """The result of running a command on one project. Paths are relative to the project.
 
     Attributes:
-        agents: The pairs, followed by the PlatformAgents.
+        agents: The results of the ordinary agents, followed by those of the PlatformAgents.
         changed: The files that were written or deleted. For a check, the files that are out of date.
         run: The intermediate results, or None if nothing was compiled.
         aborted: True if an error prevents writing.
         removed: How many of the changed files were deleted.
-        removed_agents: The pairs and PlatformAgents that rendering removes.
+        removed_agents: The agents and PlatformAgents that rendering removes.
         unstaged: For `render --staged`, the files that still have to be staged. Otherwise None.
-        has_untracked_output: True if the output directory has files that are neither staged nor planned.
+        has_untracked_output: True if the output directory has files that are neither staged nor expected.
     """
 
     root: Root
@@ -103,7 +103,7 @@ class RootReport:
 
     @property
     def pairs(self) -> list[AgentResult]:
-        """The results of the pairs."""
+        """The results of all agents except PlatformAgents."""
         return [agent for agent in self.agents if isinstance(agent.owner, PairRef)]
 
     @property
@@ -125,7 +125,7 @@ class RootReport:
 
 
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:
-    """Compute the Kubernetes-style status conditions of a pair or PlatformAgent from its diagnostics.
+    """Compute the Kubernetes-style status conditions of an agent or PlatformAgent from its diagnostics.
 
     Conditions are evaluated in the order of the `Condition` enum. The first one with an error is False
     with that error's reason, and all later ones are False with the reason `Blocked`. If the agent

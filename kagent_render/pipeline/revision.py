@@ -34,7 +34,7 @@ _CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
 
 
 class InvalidRevisionError(RenderError):
-    """A pair's rendered files are missing, modified or invalid. The message names the file."""
+    """An agent's rendered files are missing, modified or invalid. The message names the file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +51,12 @@ class Revision:
 
 
 def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
-    """Read and verify the lock and manifests of one pair.
+    """Read and verify the lock and manifests of one agent.
 
     Args:
         reader: Returns the content of a file, given its path relative to the output directory, or None
             if the file does not exist.
-        pair: The pair to load, as `namespace/harness/template`.
+        pair: The agent to load, as `namespace/harness/template`.
 
     Raises:
         InvalidRevisionError: A file is missing, does not match the lock or is not valid for the target.

@@ -1,4 +1,4 @@
-"""Compare the output directory with a plan, and update it to match.
+"""Compare the output directory with the files that it should contain, and update it to match.
 
 Files are replaced atomically and in dependency order: manifests, locks, then kustomizations from the deepest
 up. Deletions come last. If the process is killed, no lock refers to a missing manifest, and the next run
@@ -45,13 +45,13 @@ _REMOVAL_ORDER: Final = (FileRole.KUSTOMIZATION, FileRole.LOCK, FileRole.MANIFES
 
 @value_class
 class Comparison:
-    """The differences between an output directory and its plan, as sorted relative paths.
+    """The differences between an output directory and its expected files, as sorted relative paths.
 
     Attributes:
         orphaned: Generated files that are no longer needed.
         leftovers: Temporary files from an interrupted run.
         unmanaged: Files that the renderer did not write. They are never deleted.
-        blocking: Entries that occupy the path of a planned file or one of its directories.
+        blocking: Entries that occupy the path of an expected file or one of its directories.
     """
 
     missing: tuple[str, ...] = ()
@@ -106,7 +106,7 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
 
 
 def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
-    """Return `plan` with an empty top-level kustomization if the project's last pair was removed.
+    """Return `plan` with an empty top-level kustomization if the project's last agent was removed.
 
     Otherwise the generated `kustomization.yaml` would be deleted, and `kustomize build` would fail.
     """
@@ -159,7 +159,7 @@ class _Unplanned:
 
 
 def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]) -> _Unplanned:
-    """Sort the existing files that are not in the plan into three groups.
+    """Sort the existing files that `render` would not write into three groups.
 
     `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
     interrupted run, and `unmanaged` files were not written by kagent-render.
@@ -181,7 +181,7 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
 
 
 def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
-    """Return the pairs and PlatformAgents whose output directories kagent-render may clean up.
+    """Return the agents and PlatformAgents whose output directories kagent-render may clean up.
 
     A directory qualifies if `plan` puts a lock in it, or if the existing files in `paths` include a lock
     or rendered manifest in it.
@@ -229,10 +229,10 @@ class WriteResult:
 
 
 def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
-    """Update the directory to match the plan, writing only the files that differ.
+    """Update the directory to contain the files in `plan`, writing only the files that differ.
 
     Raises:
-        OutputBlockedError: An existing entry blocks a planned path.
+        OutputBlockedError: An existing entry is in the way of a file to write.
         OutputError: A file operation failed.
     """
     comparison = compare_output(plan, output)

@@ -130,7 +130,7 @@ def check_vendored_roots(
 def _compare_store(
     root: Root, options: RunOptions, progress: Progress, *, fetch: bool, repair: bool
 ) -> VendoredRoot:
-    """Compare a project's store with its manifests. Without `fetch`, report each difference as an error."""
+    """Compare a project's vendored artifacts with its manifests. Without `fetch`, differences are errors."""
     if root.config is None:
         return VendoredRoot(root, root.diagnostics)
     if fetch:
@@ -195,7 +195,7 @@ def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: 
 
 
 def _list_store(root: Root) -> set[str]:
-    """Return the names directly inside the store, in the working tree, the Git index or a commit."""
+    """Return the names directly in `.kagent/artifacts`, in the working tree, the Git index or a commit."""
     if isinstance(root.files, WorkTree):  # which, unlike Git, can have empty directories
         with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
             return {entry.path for entry in directory.entries()}
@@ -277,7 +277,7 @@ def _verify_against_index(source: ArtifactSource, package: Package, entry: Index
 
 @dataclass(frozen=True, slots=True)
 class _StorePlan:
-    """The changes that bring the store up to date. Names are relative to `.kagent/artifacts/`.
+    """The changes that bring `.kagent/artifacts/` up to date. Names are relative to that directory.
 
     Attributes:
         contents: The `sha256-<hex>` directories to write.
@@ -345,7 +345,7 @@ def _list_artifacts(
 def write_store(
     project: Path, entries: Collection[IndexEntry], packages: Mapping[str, Package], progress: Progress
 ) -> None:
-    """Make a project's store contain exactly `entries`. `packages` has their files, by digest.
+    """Make `.kagent/artifacts` contain exactly `entries`. `packages` has their files, by digest.
 
     New artifacts are written first, then the index is replaced, and unused artifacts are removed last. The
     index therefore never refers to a partially written artifact, even if the process is killed.

@@ -78,7 +78,7 @@ class LocalSkills:
         self._own = OwnRepository(root.repository)
 
     def apply(self, inventory: Inventory) -> Inventory:
-        """Return the inventory with skills replaced. Raise RenderError if a directory is not a skill."""
+        """Return the project's objects with skills replaced. Raise RenderError for an invalid skill."""
         return map_templates(inventory, self._replace)
 
     def _replace(self, template: AgentTemplate) -> AgentTemplate:

@@ -127,7 +127,7 @@ class Change:
     """A difference in one property of an agent, classified as widening, narrowing or neutral.
 
     Attributes:
-        path: The binding path of the agent, or the name of the plugin.
+        path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
         before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
         after: The new value, in the same form.
         note: Explains why part of the change cannot be shown.
@@ -163,7 +163,7 @@ def widening(topic: Topic, name: str, kind: ChangeKind = ChangeKind.CHANGED, not
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:
     """Compare an agent's old and new properties, and return the differences, widening ones first.
 
-    Removing a whole server, boundary or agent never widens access, and adding one never narrows it. For
+    Removing a whole server, sandbox or agent never widens access, and adding one never narrows it. For
     example, a timeout that is removed along with its server does not count as a lifted limit.
     """
     old, new = _index_facts(before), _index_facts(after)
@@ -257,7 +257,7 @@ def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) ->
 
 
 def change_sort_key(change: Change) -> tuple[object, ...]:
-    """Sort critical and other widening changes first, then by binding path, category and name."""
+    """Sort critical and other widening changes first, then by sub-agent path, category and name."""
     return not change.widens, not change.is_critical, change.path, RANK[change.topic.name], change.name
 
 
@@ -320,7 +320,7 @@ def _needs_line_diff(topic: Topic, *facts: Fact | None) -> bool:
 
 
 def display_value(fact: Fact | None) -> str | None:
-    """Return a fact's value, or a placeholder if it looks like a credential."""
+    """Return the value of an agent's property, or a placeholder if it looks like a credential."""
     if fact is None:
         return None
     value = reveal(fact.value)
@@ -340,7 +340,7 @@ class TrackedField:
 
 
 def lock_fields(lock: Lock) -> dict[str, TrackedField]:
-    """Return the digests of manifest fields and referenced objects that a pair's lock records.
+    """Return the digests of manifest fields and referenced objects that an agent's lock records.
 
     The keys are display names such as `spec.tools of AgentTemplate helper`.
     """

@@ -97,13 +97,13 @@ def find_unexplained_output(
 ) -> dict[Owner | None, list[Change]]:
     """Return a widening change for each change to the output that does not follow from the manifests.
 
-    The result is keyed by pair or PlatformAgent, with None for changes to the project as a whole.
+    The result is keyed by agent or PlatformAgent, with None for changes to the project as a whole.
 
     Args:
-        base: The files of the whole repository in the base.
-        head: The same for the head.
-        before: The compiled project in the base, or None if it was added.
-        after: The compiled project in the head, or None if it was removed.
+        base: The files of the whole repository in the old version.
+        head: The same for the new version.
+        before: The compiled project in the old version, or None if it was added.
+        after: The compiled project in the new version, or None if it was removed.
     """
     changes: defaultdict[Owner | None, list[Change]] = defaultdict(list)
     old, new = (

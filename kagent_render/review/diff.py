@@ -188,7 +188,7 @@ def _nearest_existing_directory(path: Path) -> Path:
 def _match_roots(
     base: _Side, head: _Side, assume_roots: Callable[[RunOptions], list[Root]]
 ) -> Iterator[tuple[Root | None, Root | None]]:
-    """Match the projects in the base and the head by path. An added or removed one is matched with None."""
+    """Match the old and new version's projects by path. An added or removed one is matched with None."""
     paths = {
         root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)
     }
@@ -213,7 +213,7 @@ def _match_roots(
 
 @dataclass
 class _ReviewBuilder:
-    """Compares the base and head of each project, and collects the results into one review."""
+    """Compares the old and new version of each project, and collects the results into one review."""
 
     base: _Side
     head: _Side
@@ -227,7 +227,7 @@ class _ReviewBuilder:
     tests: list[CaseChange] = field(default_factory=list)
 
     def add_root(self, old: Root | None, new: Root | None) -> None:
-        """Compare a project's base and head versions and record the result. One of the two may be missing."""
+        """Compare a project's old and new versions and record the result. One of the two may be missing."""
         sources_only = not any(
             side.files.entries(output_path(root.repo_path, root.config.output))
             for side in (self.base, self.head)

@@ -115,7 +115,7 @@ class _Compiled:
         self.deployers.update(convert(entry.path) for entry in entrypoints)
 
     def covers(self, candidate: Candidate) -> bool:
-        """Return whether a single project's build reads every file that `candidate` needs."""
+        """Return whether a single project's build reads every file that the entry point `candidate` needs."""
         is_built = candidate.path in (self.deployers if candidate.deployer else self.files)
         return is_built and any(candidate.plan.inputs <= inputs for inputs in self.builds)
 
@@ -124,9 +124,9 @@ class UncompiledOverlays:
     """Examines kustomizations and Flux or Argo CD objects that use a project's files but are not compiled.
 
     Args:
-        base: The files of the whole repository in the base.
-        head: The same for the head.
-        roots: All projects in the head, including those that the review does not cover.
+        base: The files of the whole repository in the old version.
+        head: The same for the new version.
+        roots: All projects in the new version, including those that the review does not cover.
         builds: The results of earlier builds.
     """
 
@@ -170,7 +170,7 @@ class UncompiledOverlays:
                 yield _widening(candidate.path, self._classify(candidate.path), note)
 
     def has_changed(self, path: str) -> bool:
-        """Return whether a file differs between the base and the head."""
+        """Return whether a file differs between the old and the new version."""
         return self._unverified.has_changed(path)
 
     def _find_unparsable(self, run: RootRun) -> Iterator[Change]:
@@ -321,7 +321,7 @@ def _values_by_ref(documents: Iterable[Document]) -> defaultdict[ObjectRef, list
 
 @dataclass(frozen=True)
 class _MixedFiles:
-    """A `Reader` that takes the files in `from_head` from the head, and all others from the base."""
+    """A `Reader` that takes the files in `from_head` from the new version, and the rest from the old."""
 
     base: Reader
     head: Reader

@@ -1,6 +1,6 @@
-"""Convert locks, compiled agents and the RenderConfig to lists of facts that can be compared.
+"""Convert locks, compiled agents and the RenderConfig to lists of properties that can be compared.
 
-A fact is one property of an agent, such as a tool, an allowed host or a model parameter.
+A `Fact` is one property of an agent, such as a tool, an allowed host or a model parameter.
 
 Facts that come from a lock are extracted separately, so that they are available when compilation fails.
 """
@@ -105,14 +105,14 @@ class Fact:
     """One comparable property of an agent.
 
     Attributes:
-        path: The binding path of the agent, or the name of the plugin.
-        name: Distinguishes facts that have the same category (`topic`) and path.
+        path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
+        name: Distinguishes properties that have the same category (`topic`) and path.
         value: Compared and displayed.
         fingerprint: Compared but never displayed. Detects changes to redacted values.
-        parent: The server, boundary, skill or plugin that the fact belongs to, if any.
+        parent: The server, sandbox, skill or plugin that the property belongs to, if any.
         detail: Displayed but not compared.
         project_wide: The value comes from the project's configuration, so it says nothing about a new agent.
-        is_critical: The fact is about a destructive tool that needs no approval.
+        is_critical: The property is about a destructive tool that needs no approval.
     """
 
     topic: Topic
@@ -127,12 +127,12 @@ class Fact:
 
     @property
     def key(self) -> tuple[str, str, str]:
-        """The key that identifies the same property in the base and the head."""
+        """The key that identifies the same property in the old and the new version."""
         return self.topic.name, self.path, self.name
 
     @property
     def scope(self) -> str:
-        """The name of what this property describes: a server, boundary, skill, plugin or agent."""
+        """The name of what this property describes: a server, sandbox, skill, plugin or agent."""
         return self.parent or f"agent {self.path}"
 
 
@@ -212,7 +212,7 @@ def _format_scalar(value: Any) -> str:
 
 
 def lock_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the agent properties that the review compares and a pair's lock records, such as hosts.
+    """Yield the agent properties that the review compares and an agent's lock records, such as hosts.
 
     The lock does not record tools or model names. `pair_facts` yields those.
     """
@@ -385,7 +385,7 @@ def _policy_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 
 def _env_facts(boundary: CompiledBoundary) -> Iterator[Fact]:
-    """Yield the literal environment variables that come from a boundary's manifests."""
+    """Yield the literal environment variables that come from a sandbox's manifests."""
     path = boundary.bundle.path
     for variable in boundary.env:
         if isinstance(variable.value, str) and variable.origin and variable not in boundary.adapter.documents:

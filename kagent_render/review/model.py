@@ -1,6 +1,6 @@
 """The result of a review, its one-line verdict and its JSON form.
 
-A subject is the unit of comparison: a pair, a PlatformAgent, or a project's own configuration.
+A subject is the unit of comparison: an agent, a PlatformAgent, or a project's own configuration.
 """
 
 from __future__ import annotations
@@ -69,17 +69,17 @@ STATE_DESCRIPTIONS: Final[Mapping[LockState, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class SubjectSnapshot:
-    """The state of a pair, PlatformAgent or project configuration in either the base or the head.
+    """The state of an agent, PlatformAgent or project configuration in one of the compared versions.
 
     The properties to compare (facts) are loaded on demand, because most agents are unchanged.
 
     Attributes:
         messages: The errors that explain `state`.
         files: The files that rendering would produce.
-        prepared: Loads facts from the source manifests. None if they do not compile.
-        committed: Loads facts from the committed lock. None if it is missing or unreadable.
+        prepared: Loads the properties from the source manifests. None if they do not compile.
+        committed: Loads them from the committed lock. None if it is missing or unreadable.
         description: Overrides the default description of `state`.
-        fields: Loads the digests of the subject's manifest fields.
+        fields: Loads the digests of its manifest fields.
         places: For an Agent object, the entry points that build it, or else its file.
     """
 
@@ -111,7 +111,7 @@ def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
 
 @dataclass(frozen=True, slots=True)
 class DiffNode:
-    """A sub-agent or plugin in the tree that the review draws for a pair or PlatformAgent.
+    """A sub-agent or plugin in the tree that the review draws for an agent or PlatformAgent.
 
     Attributes:
         template: The AgentTemplate name. Empty for a plugin.
@@ -127,7 +127,7 @@ class DiffNode:
 
     @property
     def depth(self) -> int:
-        """The nesting level, starting at 1 for direct children of the root agent."""
+        """The nesting level, starting at 1 for the top agent's own sub-agents."""
         return self.path.count("/") + 1
 
     @property
@@ -139,7 +139,7 @@ class DiffNode:
 def build_diff_tree(
     before: Iterable[Fact], after: Iterable[Fact], changes: Iterable[Change]
 ) -> tuple[DiffNode, ...]:
-    """Merge the sub-agents and plugins of the base and the head into one tree, in depth-first order."""
+    """Merge the sub-agents and plugins of the old and new version into one tree, in depth-first order."""
     old, new = _index_nodes(before), _index_nodes(after)
     touched: dict[str, bool] = {}
     for change in changes:
@@ -162,7 +162,7 @@ def _make_node(
 
 
 def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
-    """Map each sub-agent's binding path, or plugin's name, to its `DiffNode.template` and `DiffNode.note`."""
+    """Map each sub-agent's path, or plugin's name, to its `DiffNode.template` and `DiffNode.note`."""
     values = {fact.key: fact.value for fact in facts}
     agents = {
         path: (value, values.get((topics.ISOLATION.name, path, ""), ""))
@@ -201,8 +201,8 @@ class Caveat:
     def widens(self) -> bool:
         """Whether this problem, such as a stale lock, makes the review report widening.
 
-        It normally does, because the review cannot tell what is deployed. The exception is a lock in the base
-        that is stale only because another kagent-render release wrote it, as is normal after an upgrade.
+        It normally does, because the review cannot tell what is deployed. The exception is an old lock that
+        is stale only because another kagent-render release wrote it, as is normal after an upgrade.
         """
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
 
@@ -214,13 +214,13 @@ class Caveat:
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A pair, PlatformAgent or project that changed or has a caveat, such as a stale lock.
+    """An agent, PlatformAgent or project that changed or has a problem, such as a stale lock.
 
     Attributes:
         root: The project's path in the repository. Empty for the top level.
-        kind: How the subject changed, or None if it has only caveats.
-        revisions: The lock revision in the base and in the head.
-        display_name: For a pair, a shorter `name`.
+        kind: How it changed, or None if it only has problems such as a stale lock.
+        revisions: The lock revision in the old and in the new version.
+        display_name: For an agent, a shorter form of `name`.
     """
 
     type: SubjectType
@@ -263,7 +263,7 @@ def compare_subject(
     after: SubjectSnapshot | None,
     output_changes: Sequence[Change] = (),
 ) -> Subject | None:
-    """Compare the base and head versions of a pair, PlatformAgent or project configuration.
+    """Compare the old and new versions of an agent, PlatformAgent or project configuration.
 
     Return None if nothing changed and neither version has a problem such as a stale lock. `output_changes`
     are added to the result. They describe edits to output files that do not follow from the manifests.
@@ -322,7 +322,7 @@ def _collect_caveats(name: str, side: SubjectSnapshot | None) -> tuple[Caveat, .
 
 
 def _source_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...] | None:
-    """Return the properties to compare for a pair, PlatformAgent or project, compiled from its manifests.
+    """Return the properties to compare for an agent, PlatformAgent or project, compiled from its manifests.
 
     The result is empty if it does not exist in this version, and None if its manifests fail to compile.
     """
@@ -355,7 +355,7 @@ def _lock_only_changes(
 
 @dataclass(frozen=True, slots=True)
 class SideRef:
-    """The display name and commit ID of the base or head. `commit` is None for the working tree or index."""
+    """The name and commit ID of one compared version. `commit` is None for the working tree or index."""
 
     name: str
     commit: str | None = None
@@ -369,7 +369,7 @@ class SideRef:
 
 @dataclass(frozen=True, slots=True)
 class SideErrors:
-    """The compile errors of one version of a project. For the head, it also reports outdated skill pins."""
+    """The compile errors of one version of a project and, for the new version, its outdated skill pins."""
 
     side: SideRef
     root: Root
@@ -423,7 +423,7 @@ class Review:
 
     @property
     def changes(self) -> list[Change]:
-        """The changes to all pairs, PlatformAgents and project configurations."""
+        """The changes to all agents, PlatformAgents and project configurations."""
         return [change for subject in self.subjects for change in subject.changes]
 
     @property
@@ -438,7 +438,7 @@ class Review:
 
     @property
     def head_errors(self) -> list[Diagnostic]:
-        """The errors that prevent the head from being compiled completely."""
+        """The errors that prevent the new version from being compiled completely."""
         return [
             error
             for group in self.errors
@@ -454,7 +454,7 @@ class Review:
 
     @property
     def needs_render(self) -> bool:
-        """Whether the head is the working tree or index and has missing or stale locks."""
+        """Whether the new version is the working tree or index and has missing or stale locks."""
         caveats = (caveat for subject in self.subjects for caveat in subject.caveats)
         return self.head.commit is None and any(
             caveat.side == HEAD and caveat.state in (LockState.MISSING, LockState.STALE) for caveat in caveats
@@ -462,7 +462,7 @@ class Review:
 
     @property
     def from_other_release(self) -> Sequence[Subject]:
-        """The pairs and PlatformAgents whose lock in the base came from another kagent-render release."""
+        """The agents and PlatformAgents whose old lock came from another kagent-render release."""
         caveats = ((subject, caveat) for subject in self.subjects for caveat in subject.caveats)
         return [subject for subject, caveat in caveats if not caveat.widens]
 
@@ -522,7 +522,7 @@ _JSON_NAME_KEYS = {
 
 
 def review_to_json(review: Review) -> dict[str, Any]:
-    """Convert a review to JSON data. Unchanged pairs and PlatformAgents appear only as counts."""
+    """Convert a review to JSON data. Unchanged agents and PlatformAgents appear only as counts."""
     subjects = {
         key: [_subject_to_json(subject) for subject in review.subjects if subject.type is kind]
         for kind, key in _JSON_KEYS.items()

@@ -20,7 +20,7 @@ from kagent_render.review.topics import Effect
 _MIN_GROUP_SIZE: Final = 3
 
 _Places = tuple[tuple[int, str], ...]
-"""Where a change occurs, as (index in `Review.subjects`, binding path) tuples."""
+"""Where a change occurs, as (index in `Review.subjects`, sub-agent path) tuples."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +31,8 @@ class Section:
         subject: What the section is about. The heading summarizes all its changes, including those that
             were moved to a group's section.
         changes: The changes to show in this section.
-        agents: The members of a group. Empty for a single subject.
-        note: Says how many of the subject's changes were moved to a group's section.
+        agents: The members of a group. Empty for a single agent or project.
+        note: Says how many of the changes were moved to a group's section.
     """
 
     subject: Subject

@@ -1,4 +1,4 @@
-"""Load the base or head of a review: compile a project in memory and check its committed output."""
+"""Load the old or new version for a review: compile a project in memory and check its committed output."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ class CommittedLocks:
         self._output = output
 
     def read(self, owner: Owner) -> CommittedLock:
-        """Read the lock of a pair or PlatformAgent."""
+        """Read the lock of an agent or PlatformAgent."""
         path = lock_path(owner)
         if path not in self._files:
             return CommittedLock(exists=False)
@@ -115,11 +115,11 @@ class CommittedLocks:
 
 @dataclass(frozen=True, slots=True)
 class RootSnapshot:
-    """A compiled project in either the base or the head.
+    """A compiled project in the old or the new version.
 
     Attributes:
         root_subject: The project's own configuration and errors.
-        subjects: Its pairs and PlatformAgents.
+        subjects: Its agents and PlatformAgents.
         run: The compiler's result, or None if the configuration is invalid.
         tolerated: The errors that do not affect the review, as warnings.
     """
@@ -172,7 +172,7 @@ def _open_files(files: Mapping[str, bytes]) -> OutputReader:
 
 
 def find_orphaned_locks(side: RootSnapshot, files: Reader) -> dict[Owner, SubjectSnapshot]:
-    """Return the pairs and PlatformAgents whose locks remain in `files` after their project was deleted."""
+    """Return the agents and PlatformAgents whose locks remain in `files` after their project was deleted."""
     if side.root.config is None:
         return {}
     locks = CommittedLocks(GitOutputReader(files, side.root.config.output))
@@ -193,7 +193,7 @@ def _needs_download(preparation: Preparation) -> bool:
 def _snapshot_root_subject(
     root: Root, run: RootRun, subjects: Mapping[Owner, SubjectSnapshot]
 ) -> SubjectSnapshot:
-    """Collect a project's settings, and the errors not already reported for a pair or PlatformAgent."""
+    """Collect a project's settings, and the errors not already reported for an agent or PlatformAgent."""
     facts = tuple(config_facts(run.config))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     uncertain = {owner for owner, subject in subjects.items() if not subject.is_current}
@@ -234,7 +234,7 @@ def _find_places(run: RootRun) -> dict[Owner, frozenset[str]]:
 
 
 class _SubjectLoader:
-    """Collects what the review compares for each pair and PlatformAgent in a compiled project.
+    """Collects what the review compares for each agent and PlatformAgent in a compiled project.
 
     Committed locks are read on demand, so `output` must stay open while the loader is used.
     """
@@ -244,7 +244,7 @@ class _SubjectLoader:
         self._locks = CommittedLocks(output)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
-        """Return every pair and PlatformAgent, even if it failed to compile or only its lock remains."""
+        """Return every agent and PlatformAgent, even if it failed to compile or only its lock remains."""
         run = self._run
         places = _find_places(run)
         declared = {
@@ -330,7 +330,7 @@ class _SubjectLoader:
 
 
 class SkillReader:
-    """Reads the files of skills in the base or the head, and verifies them against their pinned digests."""
+    """Reads the files of skills in one compared version, and verifies them against their pinned digests."""
 
     def __init__(self, side: RootSnapshot | None, options: RunOptions, progress: Progress) -> None:
         self._side = side
@@ -405,9 +405,9 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
 def add_skill_patches(
     subject: Subject, old: PairRef, pair: PairRef, before: SkillReader, after: SkillReader
 ) -> Subject:
-    """Return a copy of a pair's review result with file diffs added for its changed skills.
+    """Return a copy of an agent's review result with file diffs added for its changed skills.
 
-    `old` is the name that the agent has in the base.
+    `old` is the name that the agent has in the old version.
 
     Moving a skill to another source, such as a new registry, counts as widening. This function makes the
     change neutral if a download from the new source matches the skill's pinned digest.

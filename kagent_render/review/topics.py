@@ -145,7 +145,7 @@ class Topic:
         name: The identifier in JSON output.
         title: The label in other output formats.
         is_text: Show long values as a line diff.
-        implied_by_scope: Omit the change if the whole agent, server or other owner was added or removed.
+        implied_by_scope: Omit the change if its whole agent, server or skill was added or removed.
     """
 
     name: str

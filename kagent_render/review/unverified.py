@@ -82,9 +82,9 @@ class UnverifiedEdits:
     """Finds edited files whose effect on agents the renderer cannot compute.
 
     Args:
-        base: The files of the whole repository in the base.
-        head: The same for the head.
-        releases: All Helm releases in the head.
+        base: The files of the whole repository in the old version.
+        head: The same for the new version.
+        releases: All Helm releases in the new version.
         is_compiled: Returns whether any project builds a release's chart with the release's values.
     """
 
@@ -111,7 +111,7 @@ class UnverifiedEdits:
         return {path: notes[path] for path in sorted(notes) if self.has_changed(path)}
 
     def has_changed(self, path: str) -> bool:
-        """Return whether a file of any size, a link or a submodule differs between the base and the head."""
+        """Return whether a file of any size, a link or a submodule differs between the two versions."""
         return self._base.content(path) != self._head.content(path)
 
     def _list(self, directory: str) -> set[str]:
@@ -145,7 +145,7 @@ class UnverifiedEdits:
         """Yield `(path, note)` for each file of a chart that needs manual review if it changes.
 
         Template code, chart settings and release manifests always do. Values, data files and the text of
-        prompts do only if the deployer's build could differ from the renderer's.
+        prompts do only if the build by Flux or Argo CD could differ from the renderer's.
 
         `built` has the files that the renderer passed to Helm, including those of local dependencies.
         """

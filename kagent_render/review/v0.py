@@ -256,8 +256,8 @@ def read_model(document: Document) -> tuple[Mapping[str, Any], str, str]:
 def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fact], Sequence[Fact]]:
     """Remove differences that are only in notation between an agent on kagent 0.x and its 1.0 version.
 
-    The facts are unchanged unless `old` is from 0.x and `new` is not. Allowed hosts are left out, because a
-    0.x agent could connect to any host.
+    The properties are unchanged unless `old` is from 0.x and `new` is not. Allowed hosts are left out,
+    because a 0.x agent could connect to any host.
     """
     was_v0, is_v0 = (Fact(topics.TARGET, "", "", V0_TARGET) in facts for facts in (old, new))
     if is_v0 or not was_v0 or not new:

@@ -79,8 +79,8 @@ class Builder:
     def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
         """Build `candidate`, and then any Flux Kustomizations and Argo CD Applications that it deploys.
 
-        `peers` are other candidates in which to look for the ConfigMaps that hold Flux variables. If `listed`
-        is true, a failure to build `candidate` is an error even if it includes no agents.
+        `peers` are other entry points in which to look for the ConfigMaps that hold Flux variables. If
+        `listed` is true, a failure to build `candidate` is an error even if it includes no agents.
         """
         seen: set[object] = set()
         pending: list[tuple[Candidate, Sequence[Candidate], tuple[object, ...]]] = [(candidate, peers, ())]
@@ -393,6 +393,6 @@ def _expose_unresolved(document: Document) -> Document:
 
 
 def as_skipped(error: Diagnostic, severity: Severity = Severity.WARNING) -> Diagnostic:
-    """Downgrade the error of a build that has no agents, so that it does not stop the render."""
+    """Lower the severity of an error from a build without agents, so that it does not stop the render."""
     message = f"skipped manifests that cannot be built: {error.message}"
     return replace(error, reason=Reason.SOURCE_SKIPPED, severity=severity, message=message)

@@ -83,7 +83,7 @@ class Deployer:
 
     @property
     def directory(self) -> str | None:
-        """The directory that is deployed, or None if it is outside the repository."""
+        """The directory that Flux or Argo CD deploys, or None if it is outside the repository."""
         return resolve_path("", str(self.options.get("path") or ".").lstrip("/"))
 
     @property
@@ -108,7 +108,7 @@ class Deployer:
         return self.kind == "flux" and apply_policy(built) == "ignore"
 
     def finish(self, built: Document) -> Document:
-        """Apply the deployer's last step to an object: Flux's `commonMetadata` or Argo CD's namespace."""
+        """Add Flux's `commonMetadata` or Argo CD's namespace to an object, as they do after a build."""
         if self.kind == "argocd":
             return with_default_namespace(
                 built, get_field(self.document.value, "spec", "destination", "namespace")
@@ -160,7 +160,7 @@ def find_deployers(document: Document) -> list[Deployer]:
 
 
 def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
-    """Plan the build that Flux or Argo CD would run. `is_ignored` returns True for files to leave out."""
+    """List the files that Flux or Argo CD would build. `is_ignored` returns True for files to leave out."""
     checkout, directory = planner.checkout, deployer.directory
     if directory is None:
         error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")

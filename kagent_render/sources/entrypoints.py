@@ -38,7 +38,7 @@ class Candidate:
 
     @property
     def identity(self) -> tuple[str, str | None, str]:
-        """The defining file, the deployer's name if any, and the path of the kustomization to build.
+        """The defining file, the Flux or Argo CD object's name if any, and the kustomization to build.
 
         The key is the same whether the deployer was read from its file or from its parent's build output.
         """
@@ -46,7 +46,7 @@ class Candidate:
 
 
 class Finder:
-    """Follows the references between kustomizations, deployers and manifests.
+    """Follows the references between kustomizations, manifests, and Flux or Argo CD objects.
 
     Args:
         checkout: The repository.
@@ -105,7 +105,7 @@ class Finder:
         return self._deployers[path]
 
     def deployers_among(self, documents: Iterable[Document]) -> list[Candidate]:
-        """Return a candidate for each Flux Kustomization and Argo CD Application among some objects."""
+        """Return the Flux Kustomizations and Argo CD Applications among some objects, as possible builds."""
         return [
             Candidate(
                 self.checkout.to_repository(document.path),
@@ -156,9 +156,9 @@ class Finder:
     def find_missing_paths(
         self, candidates: Iterable[Candidate]
     ) -> Iterator[tuple[Candidate, Diagnostic, str]]:
-        """Yield each missing path that the candidates or their deployers include, with its error.
+        """Yield each missing path that these builds, or the builds that they deploy, include, with its error.
 
-        A deployer's own path counts only if the deployer is known to read this repository.
+        A Flux or Argo CD object's own `path` counts only if that object is known to read this repository.
         """
         found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
         origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
@@ -179,7 +179,7 @@ class Finder:
         return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """Return the candidates that no other includes, starting with those that involve Flux or Argo CD."""
+        """Return the builds that are not part of another, starting with those that use Flux or Argo CD."""
         reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
 
         def includes(outer: Candidate, inner: Candidate) -> bool:
@@ -234,7 +234,7 @@ class Finder:
 
     @cached_property
     def build_files(self) -> list[str]:
-        """The files of the whole repository that may define a kustomization, deployer or Helm release."""
+        """All files that may define a kustomization, a Flux or Argo CD object, or a Helm release."""
         return [
             it for it in self.manifests if is_kustomization(it) or mentions_deployer(self.checkout.peek(it))
         ]
@@ -258,7 +258,7 @@ class Finder:
         ]
 
     def position(self, candidate: Candidate) -> SourcePosition:
-        """Return the place where a candidate is defined."""
+        """Return the place where a kustomization or a Flux or Argo CD object is defined."""
         if candidate.deployer:
             return candidate.deployer.document.position((*candidate.deployer.field, "path"))
         return SourcePosition(self.checkout.to_project(candidate.path), 1, 1)

@@ -105,7 +105,7 @@ class Planner:
 
     Attributes:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
-        has_agents: Whether a plan includes an agent. Such a plan is never skipped, even if it has errors.
+        has_agents: Whether a build includes an agent. Such a build is never skipped, even if it has errors.
     """
 
     checkout: Checkout
@@ -115,7 +115,7 @@ class Planner:
     _plans: dict[str, BuildPlan] = field(default_factory=dict)
 
     def plan(self, path: str) -> BuildPlan:
-        """Plan the build of a kustomization file."""
+        """Collect and check the files that are needed to build a kustomization."""
         if path not in self._plans:
             self._plans[path] = self.plan_edited(path, dict)
         return self._plans[path]
@@ -123,7 +123,7 @@ class Planner:
     def plan_edited(
         self, path: str, edit: Callable[[dict[str, Any]], dict[str, Any]], editor: Document | None = None
     ) -> BuildPlan:
-        """Plan the build of a kustomization after `edit` has changed it, as Flux and Argo CD do.
+        """Collect a kustomization's files after `edit` has changed it, as Flux and Argo CD do.
 
         `edit` receives the fields with lower-case names. `editor` is the Flux or Argo CD object that makes
         the change.
@@ -421,10 +421,10 @@ def _normalize_inline(entry: object) -> object:
 
 
 class KustomizeBuild:
-    """Runs kustomize on the files of a plan. `position` is where errors are reported.
+    """Runs kustomize on the files that `plan` lists. `position` is where errors are reported.
 
     Raises:
-        BuildError: The plan has errors, or kustomize is missing or fails.
+        BuildError: `plan` has errors, or kustomize is missing or fails.
     """
 
     def __init__(self, checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> None:

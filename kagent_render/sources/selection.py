@@ -72,7 +72,7 @@ class _ProjectBuild:
         self.missing_paths: list[Diagnostic] = []
 
     def run(self, kustomizations: Sequence[str]) -> set[str]:
-        """Build the entry points, and return the files that belong to a kustomization, deployer or chart."""
+        """Build the entry points, and return the files that belong to kustomize, Helm, Flux or Argo CD."""
         finder, builder = self._finder, self.builder
         deployer_files = [path for path, it in self._files.items() if it.mentions_deployer]
         found = [it for path in (*deployer_files, *kustomizations) for it in finder.candidates(path)]

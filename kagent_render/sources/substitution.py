@@ -47,7 +47,7 @@ class Variables:
     """The variables of one Flux Kustomization.
 
     Attributes:
-        values: The value of each variable, which is a marker if it comes from a Secret.
+        values: The value of each variable, or an error placeholder if it comes from a Secret.
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
         overridable: Maps a variable to an entry of `unknown` that is listed later and so could override it.
         optional: The optional entries of `substituteFrom` that are not in the repository.

@@ -1,7 +1,7 @@
 """Merge the layers of an OCI image into one in-memory tree of files.
 
 As in the OCI image specification, a later layer can replace an earlier layer's file, or delete it with a
-`.wh.<name>` marker (a whiteout). A layer is rejected if container runtimes would disagree on the result.
+`.wh.<name>` marker file (a whiteout). A layer is rejected if container runtimes would disagree on the result.
 """
 
 from __future__ import annotations

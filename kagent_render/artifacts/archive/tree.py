@@ -1,4 +1,4 @@
-"""Validate archive entries and assemble them into a package.
+"""Validate archive entries and assemble them into an in-memory tree of files, a `Package`.
 
 Paths must be safe on Linux, macOS and Windows, links must stay inside the archive, and sizes must stay
 within limits. Archives, OCI layers, Git commits and cached content all share these rules.

@@ -1,7 +1,7 @@
 """Send HTTP requests to one registry endpoint, with authentication and safe redirects.
 
-oras parses challenges and exchanges logins for tokens, and requests follows redirects. Neither limits time or
-size, and both would use plain HTTP, so every request goes through `_GuardedAdapter`.
+The `oras` library logs in to the registry, and the `requests` library follows redirects. Neither limits time
+or size, and both would use plain HTTP, so every request goes through `_GuardedAdapter`.
 """
 
 from __future__ import annotations
@@ -132,7 +132,7 @@ class RegistryClient:
         return token
 
     def _exchange_identity_token(self, challenge: Any, login: Login) -> object:
-        """Exchange an identity token for a pull token. oras lacks this OAuth 2 flow of Docker's."""
+        """Exchange a Docker identity token for a pull token. The `oras` library lacks this OAuth 2 flow."""
         form = {
             "grant_type": "refresh_token",
             "refresh_token": login.secret,
@@ -258,7 +258,7 @@ def _tls_context(**environment: str) -> ssl.SSLContext:
 
 @contextmanager
 def translate_errors(host: str) -> Iterator[None]:
-    """Convert requests and urllib3 exceptions to OciError. Their text is dropped, as it quotes URLs."""
+    """Convert `requests` and `urllib3` errors to OciError. Their text is dropped, as it quotes URLs."""
     try:
         yield
     except (TimeoutError, exceptions.Timeout, Urllib3Timeout):

@@ -1,6 +1,6 @@
 """The `Fetcher` for OCI registries.
 
-The registry client is imported on first use, so that a cache hit does not load oras or requests.
+The registry client is imported on first use, so that a cache hit does not load `oras` or `requests`.
 """
 
 from __future__ import annotations

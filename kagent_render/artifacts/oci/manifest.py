@@ -21,7 +21,7 @@ from kagent_render.common.formats.json import InvalidJsonError, read_json
 from kagent_render.manifests.packages.oci_errors import NoMatchingPlatformError, OciError, unsafe_error
 
 EMPTY: Final = "application/vnd.oci.empty.v1+json"
-"""Media type of the placeholder for an artifact without a config or content."""
+"""The media type of the empty blob that an OCI artifact lists if it has no config or no content."""
 
 IMAGE_LAYER: Final = "application/vnd.oci.image.layer.v1.tar+gzip"
 
@@ -85,7 +85,7 @@ class Platform:
 
 
 UNKNOWN_PLATFORM: Final = Platform("unknown", "unknown")
-"""The platform that image builders use for attestations in an index."""
+"""The dummy platform under which a multi-platform image lists its build attestations."""
 
 
 def parse_platform(text: str) -> Platform:

@@ -48,7 +48,7 @@ class ObjectRef:
 
 @dataclass(frozen=True, slots=True, order=True)
 class PairRef:
-    """The names that identify a pair: a Harness and a root AgentTemplate in one namespace.
+    """The names that identify an agent (a "pair" in the code): its namespace, Harness and AgentTemplate.
 
     For a kagent 1.0 Agent, `template` is the name of the Agent.
     """
@@ -109,7 +109,7 @@ class Diagnostic:
     Attributes:
         message: What is wrong, as one sentence without a final period. Literals go in backticks.
         hint: How to fix the problem.
-        pair: The pair that was being compiled, if any.
+        pair: The agent that was being compiled, if any.
         sensitive: Whether to hide the source line because it may contain a credential.
     """
 
@@ -134,7 +134,7 @@ class Diagnostic:
         return self.severity is Severity.ERROR
 
     def with_pair(self, pair: PairRef) -> Diagnostic:
-        """Return the diagnostic marked as found while compiling `pair`, unless it already names a pair."""
+        """Return the diagnostic marked as found while compiling `pair`, unless it already names an agent."""
         return self if self.pair is not None else dataclasses.replace(self, pair=pair)
 
 

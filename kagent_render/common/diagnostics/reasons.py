@@ -1,4 +1,4 @@
-"""Reason codes for diagnostics, and the status conditions of a pair, such as `Accepted`.
+"""Reason codes for diagnostics, and the status conditions of an agent, such as `Accepted`.
 
 Both are a public interface, so their meanings must not change.
 """
@@ -10,7 +10,7 @@ from typing import Final
 
 
 class Condition(StrEnum):
-    """The status conditions of a pair, in evaluation order."""
+    """The Kubernetes-style status conditions of an agent, such as `Accepted`, in evaluation order."""
 
     ACCEPTED = "Accepted"
     RESOLVED_REFS = "ResolvedRefs"
@@ -149,4 +149,4 @@ SUCCESS_REASONS: Final = {
     Condition.COMPATIBLE: "Compatible",
     Condition.PREPARED: "Prepared",
 }
-"""The reason of each condition when it is True."""
+"""Maps each status condition to the `reason` that it reports when its status is True."""

@@ -50,7 +50,7 @@ class Style:
         return self._wrap("2", text)
 
     def frame(self, text: str) -> str:
-        """Colour the gutter and arrows of a source excerpt."""
+        """Colour the margin and arrows around a quoted source line."""
         return self._wrap("34", text)
 
     def hint(self, text: str) -> str:

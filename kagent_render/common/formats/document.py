@@ -167,7 +167,7 @@ def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> Sensiti
 
 @dataclass(frozen=True, eq=False, kw_only=True)
 class TranslatedDocument(Document):
-    """A view of the manifest `original` that accepts the field paths of another API version.
+    """Wraps the manifest `original` so that code can name its fields as another API version does.
 
     `translate` converts such a path to the one in the manifest, so diagnostics show what the user wrote.
     """

@@ -1,4 +1,4 @@
-"""Adapters that translate a bundle into the configuration of a specific runtime."""
+"""Adapters, which convert a sandbox's resolved settings to the configuration format of one runtime."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @functools.cache
 def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
-    """Return the adapter for a Harness variant, importing it on first use.
+    """Import and return the module that configures a Harness's type of runtime, such as `claude`.
 
     If `stock` is true, return the adapter for the runtime image that ships with kagent.
     """

@@ -1,4 +1,4 @@
-"""The adapter protocol and the configuration helpers that adapters share."""
+"""The interface and shared helpers of adapters, the modules that generate each runtime's configuration."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ INVOKE_TIMEOUT = 3600
 """The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
 
 INVOKE_PREFIX = "http://127.0.0.1:8082/mcp/"
-"""The start of the MCP URL for calling a Dedicated agent. That agent's binding path is appended."""
+"""The start of a Dedicated agent's MCP URL. The agent's path, such as `reviewer/critic`, is appended."""
 
 
 _SAFE_DOCUMENT_LENGTH = 32_000
@@ -56,7 +56,7 @@ class AdapterOutput:
     """The configuration of a runtime, as environment variables.
 
     Attributes:
-        models: Model settings and credentials, root agent first.
+        models: Model settings and credentials, top agent first.
         servers: Credentials for MCP server headers, in tool order.
         documents: JSON documents, which go last in the container's environment.
         builtin_tools: The tools, such as a shell, that the runtime adds to those in the manifests.
@@ -80,7 +80,7 @@ class Adapter(Protocol):
     """The interface that each adapter module implements.
 
     Attributes:
-        FORMAT: The output version. Increment it when the same bundle produces different bytes.
+        FORMAT: The output version. Increment it when the same input produces different output.
         CREDENTIAL_PREFIX: The name prefix of variables that contain Secrets for MCP server headers.
         KEY_HEADERS: The headers in which the runtime's model clients send each API key.
     """
@@ -197,7 +197,7 @@ def prompt_field(agent: AgentConfiguration) -> Provenance:
 
 
 def description_field(agent: AgentConfiguration) -> Provenance:
-    """Return the `description` field of an agent's binding, or of the template for the root agent."""
+    """Return the `description` field of a sub-agent's binding, or of the top agent's template."""
     return Provenance(agent.provenance.document, (*agent.provenance.field, "description"))
 
 

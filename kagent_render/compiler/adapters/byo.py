@@ -1,6 +1,6 @@
-"""The adapter for the `byo` ("bring your own") variant, which runs the user's own A2A server.
+"""Generate the configuration for a `byo` ("bring your own") Harness, which runs the user's A2A server.
 
-The server receives the same configuration as the `python` variant, and may use as much of it as it wants.
+The server receives the same configuration as the `python` runtime, and may use as much of it as it wants.
 """
 
 from __future__ import annotations
@@ -36,5 +36,5 @@ NAME = "byo"
 
 
 def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-    """Build the AgentConfig and agent card. The AgentConfig has no `model` if the template names none."""
+    """Build the runtime's configuration and A2A agent card. `model` is omitted if the template has none."""
     return dataclasses.replace(python.adapt(bundle, policy, record), name=NAME)

@@ -1,4 +1,4 @@
-"""Checks that adapters share: model providers, HTTP headers and ignored fields."""
+"""Checks that apply to several runtimes: model providers, HTTP headers and ignored fields."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The adapter for the `claude` variant, which kagent-runtime runs on Claude Code.
+"""Generate the configuration for a `claude` Harness, whose agents kagent-runtime runs in Claude Code.
 
-The configuration has the same format as for the `python` variant. This module adds checks for the model
+The configuration has the same format as for the `python` runtime. This module adds checks for the model
 settings that Claude Code would silently drop or change.
 """
 
@@ -81,7 +81,7 @@ _REGION_FIELDS: dict[str, tuple[str, str, str]] = {
     "AnthropicVertexAI": ("anthropicVertexAI", "location", "us-east5"),
     "Bedrock": ("bedrock", "region", "us-east-1"),
 }
-"""By provider: (ModelConfig section, region field, region that Claude Code uses if the value is invalid)."""
+"""Maps a provider to (ModelConfig section, region field, Claude Code's fallback for an invalid region)."""
 
 
 _RESERVED_MODEL_HEADERS = frozenset({"anthropic-beta", "content-length", "content-type", "transfer-encoding"})

@@ -1,6 +1,6 @@
-"""The adapter for the `codex` variant, which kagent-runtime runs on Codex.
+"""Generate the configuration for a `codex` Harness, whose agents kagent-runtime runs in Codex.
 
-The configuration has the same format as for the `python` variant. This module adds checks for the model
+The configuration has the same format as for the `python` runtime. This module adds checks for the model
 settings that Codex would silently drop or change.
 """
 

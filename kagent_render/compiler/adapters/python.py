@@ -1,4 +1,4 @@
-"""The adapter for the `python` and `kagent` variants, which read kagent's AgentConfig format.
+"""Generate the configuration of the `python` and `kagent` runtimes, in kagent's AgentConfig JSON format.
 
 Key names and their order match the output of the kagent controller.
 """
@@ -73,7 +73,7 @@ def adapt(
     policy: Policy,
     record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
-    """Build the AgentConfig and agent card for one sandbox."""
+    """Build the runtime's JSON configuration and the A2A agent card for one sandbox."""
     return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
 
 
@@ -182,7 +182,7 @@ def _compaction_config(settings: Compaction, bundle: Bundle, diagnostics: list[D
 def tools_by_key(
     tools: tuple[McpTool | DedicatedTool, ...],
 ) -> dict[str, list[McpTool | DedicatedTool]]:
-    """Group tools by transport, under the AgentConfig keys `http_tools` and `sse_tools`."""
+    """Group tools by transport, under the runtime configuration's keys `http_tools` and `sse_tools`."""
     keys = {"http_tools": McpProtocol.STREAMABLE_HTTP, "sse_tools": McpProtocol.SSE}
     return {
         key: [tool for tool in tools if tool_protocol(tool) is protocol] for key, protocol in keys.items()
@@ -227,7 +227,7 @@ def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
 
 
 def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
-    """Build the `model` object of an AgentConfig, and report invalid numbers and ignored fields."""
+    """Build the `model` object of the runtime's configuration, and report bad numbers and ignored fields."""
     model, info = provider.model, PROVIDERS[provider.model.provider]
     settings: dict[str, Any] = {"type": info.runtime_type, "model": provider.model_name[0]}
     settings.update(_common_settings(model.spec))
@@ -269,7 +269,7 @@ def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 
 def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
-    """Yield the `tls_*` keys and values of an AgentConfig, or nothing if both arguments are false."""
+    """Yield the `tls_*` keys and values for the runtime, or nothing if both arguments are false."""
     if disable_verify or disable_system_cas:
         yield "tls_insecure_skip_verify", disable_verify
         yield "tls_ca_cert_path", ""
@@ -296,7 +296,7 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
 
 
 def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report a root agent name that Google's Agent Development Kit (ADK) rejects.
+    """Report an error if Google's Agent Development Kit (ADK) would reject the top agent's name.
 
     Sub-agents are named after their bindings, which `check_binding_names` validates. The rule does not
     apply to kagent 1.0 Agents, which this adapter never configures for the ADK.

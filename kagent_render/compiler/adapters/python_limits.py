@@ -1,6 +1,6 @@
-"""Report settings that the `python` adapter can write but kagent-runtime cannot apply.
+"""Report settings that fit the `python` runtime's configuration format but kagent-runtime cannot apply.
 
-The capability record cannot express these rules, because most of them depend on a field's value.
+The runtime's list of supported features cannot express these rules, as most depend on a field's value.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The adapters for the stock runtimes, the images that ship with kagent 1.0. Used by the target `kagent/v1`.
+"""The adapters for the runtime images that ship with kagent 1.0 ("stock"), for the target `kagent/v1`.
 
 kagent's controller writes the configuration of these runtimes. The adapters work out which credentials and
-tools an agent gets, and report the settings that the controller rejects or ignores. Limits that a capability
-record can express are in `capabilities/catalog/stock/` instead.
+tools an agent gets, and report the settings that the controller rejects or ignores. The features that each
+runtime supports are listed in `capabilities/catalog/stock/` instead.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class StockAdapter:
         return re.fullmatch(self.reserved_env, name) is not None
 
     def can_express(self, requirement: Requirement) -> bool:  # noqa: ARG002 - required by the Adapter protocol
-        """Return True, because the capability record lists what the runtime lacks."""
+        """Return True, because unsupported features are found by checking `capabilities/catalog/stock/`."""
         return True
 
 

@@ -145,7 +145,7 @@ def check_images(
         compiled: The agent whose rendered plugins are checked.
         locked: The images that existing locks pin.
         current: Fresh registry responses for pinned images, if any were requested.
-        defined: The names of the environment variables that the operator sets.
+        defined: The names of the environment variables that the kube-agents operator sets.
     """
     plugins, variables = _plugin_names_by_profile(compiled), _defined_variables(compiled, defined)
     for plugin in compiled.rendered:

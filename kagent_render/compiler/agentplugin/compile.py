@@ -1,7 +1,7 @@
 """Compile PlatformAgents with their plugins.
 
-`compile_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the operator's
-result for one agent.
+`compile_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the kube-agents
+operator's result for one agent.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def compile_agents(
 
     Args:
         documents: All source documents, including those that failed validation.
-        inventory: The valid objects.
+        inventory: The objects that passed validation.
         kube_version: RenderConfig's `spec.kubeVersion`.
         resolve: Resolves image references. It is called once.
         rejected: Objects that already have an error.
@@ -279,7 +279,7 @@ def compile_agent(
 
     `images` maps each plugin's image reference to the result of looking it up. If the pod uses the images,
     as volumes or as `init_containers`, a plugin whose image cannot be pulled gets a status but is not
-    installed, because that image would stop the pod from starting.
+    installed. That image would stop the pod from starting.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)
@@ -346,7 +346,7 @@ def mount_path(home: str, plugin: AgentPlugin) -> str:
     """Return the directory at which a plugin's image is mounted in the agent's container.
 
     Without a `targetProfile`, this is `<home>/plugins/<name>`. If `home` ends in a slash, the path contains
-    `//`, as it does in the operator's output.
+    `//`, as it does in the kube-agents operator's output.
     """
     if plugin.profile:
         return f"{_PROFILE_MOUNT_ROOT}/{plugin.profile}/{plugin.name}"

@@ -42,7 +42,7 @@ else
 fi
 ls -A "$1" | read -r first
 """
-"""A script that copies `/files` to `$1`, or else all non-system directories. Fails if nothing is copied."""
+"""Copies `/files`, or all non-system directories if it is missing, to `$1`. Fails if nothing is copied."""
 
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
@@ -136,9 +136,9 @@ def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
 def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
     """Build the strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
 
-    kustomize puts the plugins' environment variables before the existing ones, whereas the operator puts them
-    after. Kubernetes expands `$(NAME)` only for earlier variables, so with this patch a plugin cannot refer
-    to the operator's variables.
+    kustomize puts the plugins' environment variables before the existing ones, whereas the kube-agents
+    operator puts them after. Kubernetes expands `$(NAME)` only for earlier variables, so with this patch a
+    plugin cannot refer to the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
     annotations = flux_annotations([str(template)])

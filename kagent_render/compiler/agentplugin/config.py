@@ -1,4 +1,4 @@
-"""Parse, merge and check the `spec.config` of plugins, following the operator's rules.
+"""Parse, merge and check the `spec.config` of plugins, following the kube-agents operator's rules.
 
 Diagnostics mention keys but never values, because a value may be a credential.
 """
@@ -221,7 +221,7 @@ class Replacement:
 
     @property
     def writers(self) -> list[str]:
-        """The plugins that set the overwritten entries. An empty name means the operator."""
+        """The plugins that set the overwritten entries. An empty name means the kube-agents operator."""
         lost = self.earlier.value
         entries = list(lost.values()) if isinstance(lost, dict) else []
         return list(dict.fromkeys(entry.writer for entry in entries or [self.earlier]))

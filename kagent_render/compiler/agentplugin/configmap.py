@@ -1,4 +1,4 @@
-"""Build the data of a PlatformAgent's ConfigMap as the operator does.
+"""Build the data of a PlatformAgent's ConfigMap as the kube-agents operator does.
 
 A profile is one of several named agent configurations in the same pod. `managed-config.yaml` and
 `managed.env` apply to all of them. Each profile can also have an overlay: a YAML file that the pod merges
@@ -123,7 +123,7 @@ def managed_env(agent: PlatformAgent) -> str:
 
 
 def managed_variables(agent: PlatformAgent) -> list[tuple[str, str]]:
-    """Return the (name, value) entries of `managed.env`, in the operator's order."""
+    """Return the (name, value) entries of `managed.env`, in the kube-agents operator's order."""
     variables: list[tuple[str, str]] = []
     if agent.google_chat is not None and agent.google_chat.enabled:
         variables += _google_chat_variables(agent.google_chat)
@@ -155,8 +155,8 @@ def _allow_all_users(allowed: Sequence[str]) -> str:
 def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) -> dict[str, Any]:
     """Return the config overrides for each profile (agent configuration) that has any, by ConfigMap key.
 
-    As in the operator, a plugin with an explicit `targetProfile: default` is skipped. The CRD rejects that
-    value.
+    As in the kube-agents operator, a plugin with an explicit `targetProfile: default` is skipped. The CRD
+    rejects that value.
     """
     by_profile = _group_by_profile(plugins)
     overlays = {overlay_key(name): _profile_overlay(agent, name, group) for name, group in by_profile.items()}

@@ -37,7 +37,7 @@ _FORWARDED_VARIABLES: Final = frozenset(
         "OTEL_SDK_DISABLED",
     }
 )
-"""Variables that the operator copies from the PlatformAgent's `spec.deployment.env`."""
+"""Variables that the kube-agents operator copies from the PlatformAgent's `spec.deployment.env`."""
 
 _CLUSTER_VARIABLES: Final = (
     "AGENT_BROWSER_ARGS",
@@ -134,8 +134,8 @@ def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]
 def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
     """Merge the `spec.env` of all plugins into the list to add to the agent's container.
 
-    Entries whose name is in `RESERVED_VARIABLES`, such as `PATH`, are dropped. The operator sets those
-    variables too, and server-side apply rejects an `env` list with duplicate names.
+    Entries whose name is in `RESERVED_VARIABLES`, such as `PATH`, are dropped. The kube-agents operator sets
+    those variables too, and server-side apply rejects an `env` list with duplicate names.
     """
     return merge_env(
         (), (entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES)

@@ -1,4 +1,4 @@
-"""Serialize YAML byte for byte like Go's sigs.k8s.io/yaml, which the operator uses.
+"""Serialize YAML byte for byte like Go's sigs.k8s.io/yaml, which the kube-agents operator uses.
 
 That library wraps yaml.v2, a port of libyaml. Given the same key order and scalar styles, libyaml's emitter
 therefore produces the same bytes.
@@ -30,7 +30,7 @@ _INT64_OFFSET: Final = 2**63
 
 
 def marshal_yaml(value: Mapping[str, Any]) -> str:
-    """Serialize plain data with string keys as the operator does."""
+    """Serialize plain data with string keys as the kube-agents operator does."""
     stream = list(_document_events(value))
     text: str = yaml.emit(stream, Dumper=yaml.CDumper, width=_WIDTH, allow_unicode=True)
     # libyaml adds an end marker after a final `|+` block, but yaml.v2 does not.

@@ -56,7 +56,7 @@ _PLUGIN = "AgentPlugin"
 
 @dataclass(frozen=True, slots=True)
 class LockedAgent:
-    """The lock's record of a PlatformAgent: digests of its spec, and annotations that affect the output."""
+    """A PlatformAgent's entry in its lock: digests of its spec, and annotations that affect the output."""
 
     api_version: str
     name: str
@@ -81,7 +81,7 @@ class LockedImageVolumes:
 
 @dataclass(frozen=True, slots=True)
 class LockedPlugin:
-    """The lock's record of an AgentPlugin that references the agent, even if the plugin was rejected.
+    """The lock's entry for an AgentPlugin that references the agent, even if the plugin was rejected.
 
     `image` is None if the image was not resolved, and `pull_failure` is set if the registry rejected the
     pull. `config_digest` is the digest of the `spec.config` string.
@@ -273,7 +273,7 @@ _CODEC: Final = LockCodec(KIND, SCHEMA, _decode, document_revision, dump_agent_l
 def find_agent_causes(old: AgentLock, new: AgentLock) -> list[StaleCause]:
     """List the reasons why a PlatformAgent's lock `old` differs from the freshly computed lock `new`.
 
-    Other causes, such as a changed registry response, are listed only if no edit explains the difference.
+    Causes such as a changed registry response are listed only if no manifest edit explains the difference.
     """
     causes = [
         *_platform_agent_causes(old, new),

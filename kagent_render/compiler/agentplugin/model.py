@@ -26,7 +26,7 @@ CLUSTER_CLASS_KEY: Final = "profileclass-cluster.overlay.yaml"
 """The ConfigMap key of the settings shared by all profiles (agent configurations) named `cluster-*`."""
 
 UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
-"""The operator commit whose behaviour this package reproduces."""
+"""The kube-agents operator commit whose behaviour this package reproduces."""
 
 ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
 """A plugin and its parsed `spec.config`."""
@@ -145,7 +145,7 @@ class PluginVariable:
 
 @value_class
 class PluginStatus:
-    """The status that the operator would give a plugin, without timestamps.
+    """The status that the kube-agents operator would give a plugin, without timestamps.
 
     `target_agents` names the PlatformAgents that the plugin is attached to, and is None if the referenced
     agent does not exist. `observed_generation` is None if the manifest has no `metadata.generation`.
@@ -170,7 +170,7 @@ class CompiledAgent:
 
     Attributes:
         selected: All plugins that reference the agent, sorted by name.
-        rendered: The selected plugins that appear in the output.
+        rendered: The plugins in `selected` that appear in the output.
         data: The data of the agent's ConfigMap.
         config_hash: The hash of `data`, used as a pod annotation.
         images: The rendered plugins' images, keyed by reference.

@@ -33,7 +33,7 @@ BUILT_IN_PLUGINS: Final = (
     "incident_context",
     "bootstrap_onboarding",
 )
-"""The built-in plugins whose names the operator reserves."""
+"""The built-in plugins whose names the kube-agents operator reserves."""
 
 MAX_NAME_BYTES: Final = 56
 """The longest name for which `plugin-<name>` is a valid volume name."""
@@ -138,10 +138,10 @@ def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tupl
 
 
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
-    """Return the plugins that the operator renders: those with a valid, unique name.
+    """Return the plugins that the kube-agents operator renders: those with a valid, unique name.
 
-    Names are compared ignoring case, `-` and `_`. Of several valid names that are equal, the first is kept.
-    A plugin cannot have the name of a built-in one.
+    Names are compared ignoring case, `-` and `_`. If several plugins then have the same name, the first is
+    kept. A plugin cannot have the name of a built-in one.
     """
     seen: set[str] = set()
     admitted = []
@@ -200,7 +200,7 @@ def plugin_statuses(
     *,
     image_volumes: bool,
 ) -> tuple[PluginStatus, ...]:
-    """Compute each selected plugin's status. `configs` is keyed by plugin name.
+    """Compute the status of each plugin that references the agent. `configs` is keyed by plugin name.
 
     Names are compared ignoring `-` and `_`, and invalid names take part in the comparison, as in the
     operator. Given the invalid `my-plugin` and the valid `myplugin`, the second therefore gets a duplicate

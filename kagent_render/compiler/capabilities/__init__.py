@@ -69,7 +69,7 @@ UNPROVEN = "unproven"
 
 
 def is_member(capability: str, text: str) -> bool:
-    """Return whether a record may list `text` under `capability`, such as `sse` under `mcpTransports`."""
+    """Return whether `text` is a valid value for `capability`, as `sse` is for `mcpTransports`."""
     if capability in _ALLOWED_MEMBERS:
         return text in _ALLOWED_MEMBERS[capability]
     return (_OPTION if capability == "modelOptions" else _MODALITY).fullmatch(text) is not None
@@ -84,7 +84,7 @@ def describe_members(capability: str) -> str:
 
 @value_class
 class Capability:
-    """One entry of a capability record: how far a runtime supports a feature, and the evidence for that.
+    """How far a runtime supports one feature, and the evidence for that.
 
     The value may be a list, such as the supported model providers. Anything not listed counts as unsupported
     or, if `others_unproven` is true, as untested.
@@ -129,11 +129,11 @@ class CapabilityRecord:
         return f"{self.runtime_name} {self.runtime_version}"
 
     def capability(self, name: str) -> Capability:
-        """Look up a capability. A missing entry counts as unsupported."""
+        """Look up the runtime's support for a feature. A feature that is not listed is unsupported."""
         return self.capabilities.get(name, _DENIED)
 
     def denies(self, requirement: Requirement) -> bool:
-        """Return whether the record says that the runtime lacks a required feature."""
+        """Return whether the runtime lacks a required feature."""
         found = self.capability(requirement.capability)
         value = found.value
         if isinstance(value, tuple):
@@ -143,7 +143,7 @@ class CapabilityRecord:
         return isinstance(value, int) and value < requirement.minimum
 
     def is_unproven(self, requirement: Requirement) -> bool:
-        """Return whether the record says that a required feature is untested on the runtime."""
+        """Return whether a required feature is untested on the runtime."""
         found = self.capability(requirement.capability)
         if isinstance(found.value, tuple):
             return found.others_unproven and requirement.member not in found.value
@@ -151,7 +151,7 @@ class CapabilityRecord:
 
 
 def choose_record(records: Sequence[CapabilityRecord], adapter: str, image: str) -> CapabilityRecord | None:
-    """Return the capability record for a Harness image, falling back to the adapter's default record."""
+    """Return the list of features that a Harness's image supports, or the default list for its runtime."""
     candidates = [record for record in records if record.adapter == adapter]
     digest = image.rpartition("@")[2]
     by_image = [record for record in candidates if digest in record.images]

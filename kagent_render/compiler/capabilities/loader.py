@@ -1,4 +1,4 @@
-"""Parse capability records and load the built-in ones from `catalog/`.
+"""Parse capability records, which list a runtime's features, and load the built-in ones from `catalog/`.
 
 A lock contains the digest of the record that it used, so editing a record makes those locks stale. That
 includes edits to the `evidence` strings, which cite tests by name. Do not rename those tests.
@@ -65,7 +65,7 @@ _Model = TypeVar("_Model", bound=StrictModel)
 
 
 class RecordInvalidError(RenderError):
-    """A capability record is invalid at `field`."""
+    """A file that lists a runtime's capabilities is invalid at `field`."""
 
     def __init__(self, field: FieldPath, message: str, hint: str) -> None:
         super().__init__(message, hint)
@@ -114,7 +114,7 @@ class _DerivedSpec(_CommonSpec):
 
 @cache
 def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
-    """Load the built-in records, sorted by name. `stock` selects kagent's own runtimes."""
+    """Load the built-in lists of runtime features, sorted by name. `stock` selects kagent's own runtimes."""
     directory = files(__package__) / ("catalog/stock" if stock else "catalog")
     entries = sorted(directory.iterdir(), key=lambda entry: entry.name)
     documents = (read_yaml(entry.read_bytes())[0].value for entry in entries if entry.name.endswith(".yaml"))
@@ -122,7 +122,7 @@ def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
 
 
 def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
-    """Parse a capability record that does not inherit from another one through `sameAs`.
+    """Parse a list of a runtime's features (a capability record) that does not inherit through `sameAs`.
 
     Raises:
         RecordInvalidError: The document is invalid. Only the first error is reported.
@@ -145,7 +145,7 @@ def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
 def read_custom_record(
     document: Mapping[str, Any], digest: str, built_in: Mapping[str, CapabilityRecord]
 ) -> CapabilityRecord:
-    """Parse a capability record that a project defines.
+    """Parse a project's own capability record, which lists the features that a runtime supports.
 
     With `sameAs`, the record inherits from one in `built_in`. Its digest then also changes whenever that
     built-in record changes.

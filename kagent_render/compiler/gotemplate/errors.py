@@ -80,7 +80,7 @@ class Budget:
             raise EvaluationError(f"the template takes more than {self.limits.steps} steps")
 
     def spend_bytes(self, size: int) -> None:
-        """Convert `size` processed bytes to evaluation steps, and count them toward the template's limit."""
+        """Count the work of processing `size` bytes toward the template's limit on evaluation steps."""
         self.spend(size // _BYTES_PER_STEP)
 
     def check_size(self, size: int) -> None:

@@ -55,7 +55,7 @@ def is_valid(rune: int) -> bool:
 
 
 def encode(rune: int) -> bytes:
-    """Encode a rune as UTF-8, using U+FFFD if it is invalid."""
+    """Encode a Unicode code point as UTF-8, using U+FFFD if it is invalid."""
     return chr(rune if is_valid(rune) else REPLACEMENT).encode()
 
 

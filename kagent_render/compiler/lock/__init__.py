@@ -1,1 +1,1 @@
-"""Lock files, which record every input of a rendered pair. See docs/reference/lock.md."""
+"""Lock files, which record every input of a rendered agent. See docs/reference/lock.md."""

@@ -1,4 +1,4 @@
-"""The inputs for building a lock: a compiled pair and the digests of its source objects."""
+"""The inputs for building a lock: a compiled agent and the digests of its source objects."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ _FINGERPRINT_ENCODER: Final = json.JSONEncoder(sort_keys=True, check_circular=Fa
 
 @dataclass(frozen=True)
 class CompiledPair:
-    """A compiled pair, with one ActorTemplate per boundary unless the target is `kagent/v1`.
+    """A compiled agent, with one ActorTemplate per sandbox unless the target is `kagent/v1`.
 
     `resolved` maps each template's `key` to its resolved model, prompt, tools and skills. `digests` has the
-    spec digest of every object in the project. `compile` runs the adapters. It is called only when its result
-    is needed, so a hit in the render cache often skips it.
+    spec digest of every object in the project. `compile` builds the runtime configuration. It is called only
+    when its result is needed, so it is often skipped if the agent's output is cached.
     """
 
     pair: PairRef
@@ -48,9 +48,9 @@ class CompiledPair:
 
     @cached_property
     def fingerprint(self) -> str:
-        """A hash of the pair's inputs, which is its key in the render cache.
+        """A hash of the agent's inputs, which is its key in the render cache.
 
-        It must cover everything that affects the pair's files, except the RenderConfig and earlier revisions.
+        It must cover all that affects the agent's files, except the RenderConfig and earlier revisions.
         """
         harness, record = self.harness, self.record
         inputs = [
@@ -88,7 +88,7 @@ class CompiledPair:
 
     @property
     def boundaries(self) -> Boundaries:
-        """Each sandbox's configuration and ActorTemplate, starting with the root agent's sandbox."""
+        """Each sandbox's configuration and ActorTemplate, starting with the top agent's sandbox."""
         return self._result[0]
 
     @property
@@ -98,7 +98,7 @@ class CompiledPair:
 
     @property
     def manifests(self) -> list[Manifest]:
-        """The pair's ActorTemplates, in boundary order."""
+        """The agent's ActorTemplates, one per sandbox."""
         return [manifest for _, manifest in self.boundaries if manifest is not None]
 
 

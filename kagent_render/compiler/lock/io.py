@@ -1,7 +1,7 @@
 """Read and write lock files, and compute their revision digests.
 
-Pairs and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
-both. The pair format is implemented here, and the PlatformAgent format in `agentplugin.lock`.
+Ordinary agents and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
+both. The first format is implemented here, and the second in `agentplugin.lock`.
 """
 
 from __future__ import annotations
@@ -123,7 +123,7 @@ class _CommonSpec(LockSection):
 
 
 class LockHeader(LockSection):
-    """The fields that pair locks and PlatformAgent locks have in common."""
+    """The fields that the locks of agents and of PlatformAgents have in common."""
 
     metadata: _Metadata
     spec: _CommonSpec
@@ -140,7 +140,7 @@ class _TypeMeta(LockSection):
 
 
 class SealedLock(Protocol):
-    """A pair lock or PlatformAgent lock whose revision has been computed."""
+    """The lock of an agent or PlatformAgent, once its revision digest has been computed."""
 
     @property
     def schema(self) -> LockSchema:
@@ -349,7 +349,7 @@ def _make_problem(
 
 
 class _PairSpec(LockSection):
-    """The `spec` of a pair's lock. Fields are written to the file in the order declared here."""
+    """The `spec` of an agent's lock. Fields are written to the file in the order declared here."""
 
     target: str
     agent: LockedAgent | None = None
@@ -367,17 +367,17 @@ class _PairSpec(LockSection):
 
 
 def read_lock(text: bytes, path: str) -> Lock | LockProblem[Lock]:
-    """Parse and verify a pair lock, returning either the lock or its first problem."""
+    """Parse and verify an agent's lock, returning either the lock or its first problem."""
     return read_lock_file(text, path, _PAIR_CODEC)
 
 
 def dump_lock(lock: Lock) -> str:
-    """Serialize a pair lock as canonical YAML."""
+    """Serialize an agent's lock as canonical YAML."""
     return dump_yaml(to_document(lock))
 
 
 def to_document(lock: Lock) -> dict[str, Any]:
-    """Convert a pair lock to plain data with sorted lists."""
+    """Convert an agent's lock to plain data with sorted lists."""
     spec = _PairSpec.encode(lock)
     spec["artifacts"].sort(key=lambda artifact: canonical_json(artifact["source"]))
     for boundary in spec["boundaries"]:
@@ -391,7 +391,7 @@ def to_document(lock: Lock) -> dict[str, Any]:
 
 
 def from_document(value: Any) -> Lock:
-    """Parse a pair lock from plain data, without verifying its digest. Raises LockSchemaError."""
+    """Parse an agent's lock from plain data, without verifying its digest. Raises LockSchemaError."""
     return _decode_pair(LockHeader.decode(value, ()), value["spec"])
 
 
@@ -409,9 +409,9 @@ def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
 
 
 def document_revision(spec: Mapping[str, Any]) -> str:
-    """Compute the revision digest from a pair lock's raw `spec`.
+    """Compute the revision digest from the raw `spec` of an agent's lock.
 
-    It covers only the fields that affect how the pair runs. See docs/reference/lock.md.
+    It covers only the fields that affect how the agent runs. See docs/reference/lock.md.
     """
     content = {name: spec[name] for name in _REVISION_FIELDS}
     content["templates"] = [_drop_informational(template) for template in spec["templates"]]

@@ -1,9 +1,9 @@
-"""The contents of a pair's lock.
+"""The contents of an agent's lock.
 
 These dataclasses also define the file format: pydantic writes their fields in declaration order, in
 camelCase, and omits default values. Renaming or reordering a field changes every rendered lock.
 
-A `path` is a binding path such as `planner/critic`, and is empty for the root agent. Digests have the form
+A `path` names a sub-agent, such as `planner/critic`, and is empty for the top agent. Digests have the form
 `sha256:<64 hex digits>`. `external` is true for an object that was read from `.kagent/external/`.
 """
 
@@ -50,7 +50,7 @@ class LockSchema:
 
 @value_class
 class LockedHarness:
-    """The pair's Harness, as recorded in its lock.
+    """The agent's Harness, as recorded in its lock.
 
     `fields` holds a short digest of each top-level spec field, so that `check` can name an edited field.
     """
@@ -66,7 +66,7 @@ class LockedHarness:
 
 @value_class
 class LockedAgent:
-    """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
+    """The lock's entry for a kagent 1.0 Agent object. `labels` do not affect the revision digest.
 
     `fields` holds a short digest of each top-level spec field. These digests do not cover the content of an
     inline template, which the lock lists with the other templates.
@@ -81,7 +81,7 @@ class LockedAgent:
 
 @value_class
 class LockedTemplate:
-    """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest.
+    """An agent's or sub-agent's AgentTemplate. `labels` and `description` do not affect the revision.
 
     If `inline` is true, the template is written inside the Agent called `name`.
     """
@@ -106,8 +106,8 @@ class LockedTemplate:
 class LockedBinding:
     """A sub-agent binding, as recorded in a lock.
 
-    `boundary` identifies the sandbox that the sub-agent runs in. It is the binding path of that
-    sandbox's top agent, or empty for the root agent's sandbox.
+    `boundary` identifies the sandbox that the sub-agent runs in. It is the path of a Dedicated sub-agent,
+    such as `reviewer`, or empty for the top agent's sandbox.
     """
 
     path: str
@@ -128,9 +128,9 @@ class LockedPrompt:
 
 @value_class
 class LockedInput:
-    """An object, or one key of an object such as a ConfigMap, that the pair depends on.
+    """An object, or one key of an object such as a ConfigMap, that the agent depends on.
 
-    `used_by` lists the binding paths of the agents that use it.
+    `used_by` lists the agents that use it, by sub-agent path such as `reviewer/critic`.
     """
 
     api_version: str
@@ -144,7 +144,7 @@ class LockedInput:
 
 @value_class
 class LockedSkill:
-    """A skill from an artifact, with the binding path of the agent that selected it."""
+    """A skill from an artifact, with the path (such as `reviewer/critic`) of the agent that uses it."""
 
     name: str
     path: str
@@ -173,7 +173,7 @@ class LockedArtifact:
 class LockedPin:
     """The reviewed (pinned) definitions of the tools selected from an MCP server, each as a line of JSON.
 
-    `used_by` lists the binding paths of the agents with this selection. The runtime uses `digest` to download
+    `used_by` lists the paths of the agents that select these tools. The runtime uses `digest` to download
     the definitions.
     """
 
@@ -228,7 +228,7 @@ class LockedEgress:
 
 @value_class
 class LockedCapabilities:
-    """The capability record that the pair was checked against."""
+    """Identifies the list of supported runtime features that the agent was checked against."""
 
     record: str
     version: str
@@ -237,7 +237,7 @@ class LockedCapabilities:
 
 @value_class
 class LockedAdapter:
-    """The adapter that generated a boundary's runtime configuration, and its format version."""
+    """The name and format version of the generator (adapter) of a sandbox's runtime configuration."""
 
     name: str
     format: str
@@ -245,9 +245,9 @@ class LockedAdapter:
 
 @value_class
 class LockedBoundary:
-    """A boundary, with the name and spec digest of its ActorTemplate.
+    """A lock's entry for one sandbox, with the name and spec digest of its ActorTemplate.
 
-    On `kagent/v1` both are empty, and `builtin_tools` lists the tools that the stock runtime adds.
+    On `kagent/v1` both are empty, and `builtin_tools` lists the tools that kagent's own runtime adds.
     """
 
     path: str
@@ -290,12 +290,12 @@ class Lock:
 
     @property
     def labels(self) -> Mapping[str, str]:
-        """The labels of the pair's Agent or, if there is none, of its root AgentTemplate."""
+        """The labels of the Agent object or, if there is none, of the top agent's AgentTemplate."""
         return (self.agent or next(template for template in self.templates if not template.path)).labels
 
     @property
     def actor_templates(self) -> tuple[str, ...]:
-        """The names of the current revision's ActorTemplates, in boundary order."""
+        """The names of the current revision's ActorTemplates, one per sandbox."""
         return tuple(boundary.actor_template for boundary in self.boundaries if boundary.actor_template)
 
 

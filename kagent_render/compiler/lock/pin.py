@@ -49,7 +49,7 @@ CONFIG_NAME = "kagent-render"
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
-    """Build the lock for a compiled pair. The caller adds the revision digest."""
+    """Build the lock for a compiled agent. The caller adds the revision digest."""
     harness, agent = compiled.harness, compiled.nodes[0].agent
     return Lock(
         pair=compiled.pair,
@@ -125,7 +125,7 @@ def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> Lo
 
 
 def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
-    """List the objects and keys that a pair depends on, each with the agents that use it."""
+    """List the objects and keys that an agent depends on, each with the agents or sub-agents that use it."""
     used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
     for node in compiled.nodes:
         for entry in compiled.resolved[node.template.key].inputs:
@@ -151,7 +151,7 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
 
 
 def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
-    """Build a lock entry for each distinct set of pinned tools, from (binding path, server, pin) tuples."""
+    """Build a lock entry for each distinct set of pinned tools, from (sub-agent path, server, pin) tuples."""
     users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
     for path, server, pin in selections:
         users[server, pin.lines].add(path)
@@ -167,7 +167,7 @@ def _setting_digest(value: str | None) -> str:
 
 
 def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
-    """Yield (field, value) for each RenderConfig field that affects a boundary.
+    """Yield (field, value) for each RenderConfig field that affects a sandbox.
 
     The lock records a digest of each one as an input, so that `check` can name an edited setting.
     """
@@ -201,7 +201,7 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
 
 
 def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
-    """List a pair's artifacts. Agents that use the same skills from the same source share one entry."""
+    """List an agent's artifacts. Sub-agents that use the same skills from one source share an entry."""
     artifacts: dict[tuple[str, str], LockedArtifact] = {}
     for node in compiled.nodes:
         for pin in compiled.resolved[node.template.key].artifacts:

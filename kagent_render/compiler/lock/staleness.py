@@ -1,4 +1,4 @@
-"""Explain why a pair's lock is stale by comparing it with a newly compiled one."""
+"""Explain why an agent's lock is stale by comparing it with a newly compiled one."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
 def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
     """Return whether two locks differ only because different kagent-render versions wrote them.
 
-    A change to a built-in capability record counts as a version difference. A change to one of the
-    user's own capability records, named in `custom_records`, does not.
+    A change to a built-in list of runtime features (capability record) counts as a version difference. A
+    change to one of the user's own lists, named in `custom_records`, does not.
     """
     same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
     return same_record and not list(_source_causes(old, new))
@@ -160,7 +160,7 @@ def field_causes(
 
 
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Compare a pair's old and new lock, and yield a cause for each edited input, such as a ModelConfig.
+    """Compare an agent's old and new lock, and yield a cause for each edited input, such as a ModelConfig.
 
     An object that is in only one lock is skipped, because the edit that added or removed the reference
     is reported instead. Secrets are the exception: a Secret's manifest is optional, so it can be added
@@ -257,7 +257,7 @@ def _artifact_digests(
 
 
 def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield changes to adapters and capability records, which usually come from an upgrade."""
+    """Yield changes to a runtime's configuration format or supported features, usually due to an upgrade."""
     adapters = {boundary.path: boundary.adapter for boundary in old.boundaries}
     for boundary in new.boundaries:
         previous = adapters.get(boundary.path, boundary.adapter)

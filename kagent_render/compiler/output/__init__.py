@@ -1,1 +1,1 @@
-"""Plan, compare and write the files in the output directory."""
+"""Work out which files the output directory should contain, and at which paths."""

@@ -1,4 +1,4 @@
-"""Map pairs and PlatformAgents to paths in the output directory, and back.
+"""Map agents and PlatformAgents to paths in the output directory, and back.
 
 All paths are relative to the output directory and use `/` as the separator.
 """
@@ -35,7 +35,7 @@ _MAX_PREFIX_LENGTH: Final = 50
 
 
 Owner = PairRef | PlatformAgentRef
-"""The pair or PlatformAgent that an output subdirectory belongs to."""
+"""The agent or PlatformAgent that an output subdirectory belongs to."""
 
 
 class FileRole(Enum):
@@ -49,7 +49,7 @@ class FileRole(Enum):
 
 @value_class
 class PathInfo:
-    """The kind of file at an output path, and the pair or PlatformAgent that it belongs to.
+    """The kind of file at an output path, and the agent or PlatformAgent that it belongs to.
 
     `owner` is None for a file that belongs to no single agent, such as the top-level kustomization.
     """
@@ -59,7 +59,7 @@ class PathInfo:
 
     @property
     def pair(self) -> PairRef | None:
-        """The pair that the file belongs to, or None if it does not belong to a pair."""
+        """The agent that the file belongs to, or None for a PlatformAgent's file or a shared file."""
         return self.owner if isinstance(self.owner, PairRef) else None
 
 
@@ -68,7 +68,7 @@ _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: Path
 
 @functools.lru_cache(maxsize=65_536)
 def pair_directory(pair: PairRef) -> str:
-    """Return a pair's directory, or raise ValueError if its names cannot form a path."""
+    """Return an agent's directory, or raise ValueError if its names cannot form a path."""
     if not has_valid_path(pair):
         raise ValueError(f"`{pair}` cannot be used as a directory path")
     return f"{pair.namespace}/{pair.harness}/{pair.template}"
@@ -82,12 +82,12 @@ def agent_directory(agent: PlatformAgentRef) -> str:
 
 
 def owner_directory(owner: Owner) -> str:
-    """Return the directory of a pair or PlatformAgent."""
+    """Return the directory of an agent or PlatformAgent."""
     return pair_directory(owner) if isinstance(owner, PairRef) else agent_directory(owner)
 
 
 def lock_path(owner: Owner) -> str:
-    """Return the lock path of a pair or PlatformAgent."""
+    """Return the lock path of an agent or PlatformAgent."""
     return f"{owner_directory(owner)}/{LOCK}"
 
 

@@ -44,8 +44,8 @@ class OutputPlan:
 
     Attributes:
         files: The files to write, sorted by path.
-        owners: The pairs and PlatformAgents that `files` belong to.
-        kept: Pairs and PlatformAgents whose existing files must be left unchanged.
+        owners: The agents and PlatformAgents that `files` belong to.
+        kept: Agents and PlatformAgents whose existing files must be left unchanged.
     """
 
     files: Files
@@ -54,7 +54,7 @@ class OutputPlan:
 
 
 def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]:
-    """Return the files in a pair's directory. Without manifests, that is only the lock.
+    """Return the files in an agent's directory. Without manifests, that is only the lock.
 
     `manifests` is keyed by ActorTemplate name. The kustomization lists them and the lock.
 
@@ -71,13 +71,13 @@ def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]
 def plan_output(
     rendered: Iterable[tuple[Owner, Files]], kept: Iterable[Owner] = (), *, locks_only: bool = False
 ) -> OutputPlan:
-    """Plan the output directory, adding the shared kustomizations and `.gitattributes`.
+    """Work out all files of the output directory, including the kustomizations and `.gitattributes`.
 
-    The kustomizations list only pairs. Users add a PlatformAgent's Component to their own kustomization.
+    The kustomizations omit PlatformAgents, because users add those to their own kustomization.
 
     Args:
-        rendered: Each pair or PlatformAgent that compiled, with the files in its directory.
-        kept: Pairs and PlatformAgents that failed but have earlier output, which stays in place.
+        rendered: Each agent or PlatformAgent that compiled, with the files in its directory.
+        kept: Agents and PlatformAgents that failed but have earlier output, which stays in place.
         locks_only: Whether the target has nothing to deploy. The only kustomization is then an empty one,
             which stops Flux from applying the locks when it scans a parent directory for manifests.
 

@@ -67,7 +67,7 @@ _LIMITS = EnvLimits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "byte
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
-    """Build a boundary's ActorTemplate custom resource.
+    """Build a sandbox's ActorTemplate custom resource.
 
     Fields that the API server would default are written out, so that Argo CD and Flux see no difference
     between the file and the live object.

@@ -135,7 +135,7 @@ VARIABLES: tuple[EnvVar, ...] = tuple(
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
-    """Build the manifest of a boundary's ActorTemplate."""
+    """Build the manifest of a sandbox's ActorTemplate."""
     spec = _spec(actor)
     encoded = canonical_json(spec)
     name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label

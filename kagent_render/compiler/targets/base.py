@@ -44,7 +44,7 @@ Client-side apply copies the spec and metadata into an annotation, and annotatio
 """
 
 Identity = tuple[str, str, str, str]
-"""The namespace, Harness, root AgentTemplate and binding path of an ActorTemplate."""
+"""The namespace, Harness, top AgentTemplate and sub-agent path that identify an ActorTemplate."""
 
 
 class Setting(StrEnum):
@@ -103,7 +103,7 @@ class SubstrateTarget(Target, Protocol):
     """The interface of a module that builds ActorTemplates for one Substrate API version."""
 
     def build_manifest(self, actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
-        """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
+        """Build a sandbox's manifest. `protect` prevents GitOps tools from pruning it."""
         ...
 
     def build_object(self, name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
@@ -127,13 +127,13 @@ class SubstrateTarget(Target, Protocol):
 
 
 def manifest_path(actor_template: str) -> str:
-    """Return the path of an ActorTemplate manifest, relative to the pair's directory."""
+    """Return the path of an ActorTemplate manifest, relative to the agent's directory."""
     return f"actortemplates/{actor_template}.yaml"
 
 
 @value_class
 class ActorTemplate:
-    """The target-independent content of a boundary's ActorTemplate."""
+    """The content of a sandbox's ActorTemplate that is the same for every target."""
 
     namespace: str
     harness: str
@@ -166,7 +166,7 @@ class BuiltManifest:
 
 
 class Manifest:
-    """An ActorTemplate manifest that is built on first access, to save time if the pair is unchanged."""
+    """An ActorTemplate manifest that is built on first access, to save time if the agent is unchanged."""
 
     def __init__(self, build: Callable[[], BuiltManifest]) -> None:
         self._build = build
@@ -183,12 +183,12 @@ class Manifest:
 
 
 def base_name(template: str, harness: str, path: str) -> str:
-    """Return `<template>-<harness>[-<binding path>]`, from which an ActorTemplate's name is derived."""
+    """Return `<template>-<harness>[-<sub-agent path>]`, from which an ActorTemplate's name is derived."""
     return "-".join(filter(None, (template, harness, path.replace("/", "-"))))
 
 
 def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
-    """Return an ActorTemplate's name: `<template>-<harness>[-<binding path>]-<content hash>`.
+    """Return an ActorTemplate's name: `<template>-<harness>[-<sub-agent path>]-<content hash>`.
 
     The part before the hash is cut to 50 characters. `spec` is the manifest's spec as canonical JSON (RFC
     8785).

@@ -1,4 +1,4 @@
-"""Compile one sandbox for a target by running its adapter and validating the result."""
+"""Compile one sandbox for a target: generate its runtime's configuration and validate the result."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ RUNTIME_PROGRAM = "/opt/kagent-runtime/bin/kagent-runtime"
 
 @value_class
 class CompiledBoundary:
-    """A boundary that is ready to be written as an ActorTemplate.
+    """A sandbox's configuration that is ready to be written as an ActorTemplate.
 
     `env` is the container's environment in its final order. `bindings` lists the Secrets that the egress
     gateway adds to request headers, and is empty if the target does not use that gateway.
@@ -55,7 +55,7 @@ class CompiledBoundary:
 
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
-    """Return the Harness's command. If unset, return kagent-runtime's, or () for any other runtime."""
+    """Return the Harness's command, or else the default: kagent-runtime's command, or () for other images."""
     harness = bundle.harness
     if harness.command or STOCK_IMAGE.search(bundle.image):
         return harness.command
@@ -178,7 +178,7 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Note that a sub-agent's output schema is ignored. The template may still use it as a top agent."""
+    """Add a note that a sub-agent's output schema is ignored. It applies only when run as a top agent."""
     for member in bundle.agent.members():
         if member.path and member.template.output_schema is not None:
             yield member.provenance.document.diagnostic(

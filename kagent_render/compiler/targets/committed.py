@@ -64,7 +64,7 @@ class _Container(_Model):
 
 
 class _Spec(_Model):
-    """The spec of an `ate.dev/v1alpha1` ActorTemplate. Kubernetes validates the fields that we ignore."""
+    """The spec of an `ate.dev/v1alpha1` ActorTemplate. Fields not listed here are left to Kubernetes."""
 
     pause_image: _Image
     sandbox_class: str

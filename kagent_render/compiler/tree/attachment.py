@@ -1,7 +1,7 @@
-"""Find the pairs of Harness and root AgentTemplate, and validate the agent tree of each pair.
+"""Find each agent, a pair of one Harness and one AgentTemplate, and validate its tree of sub-agents.
 
-A v1alpha2 pair needs both sides to agree: the template includes the Harness, and the Harness selector matches
-the template. In v1alpha3 the selector alone decides. In kagent 1.0, each Agent object is one pair.
+In v1alpha2, the template must list the Harness, and the Harness's selector must match the template. In
+v1alpha3 the selector alone decides. In kagent 1.0, each Agent object names its Harness and template.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from kagent_render.manifests.hub import (
 )
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
-"""Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""
+"""Limit on diagnostics per agent. A few templates that all bind each other can produce thousands."""
 
 _MAX_LISTED_VALUES = 3
 """Maximum number of allowed label values to list in a message."""
@@ -42,14 +42,14 @@ _MAX_LISTED_VALUES = 3
 
 @value_class
 class Candidate:
-    """A pair that the manifests declare, before it is validated.
+    """An agent that the manifests declare, before it is validated.
 
     Attributes:
         template: None if the template is missing or invalid.
         harness: None if the Harness is missing or invalid.
-        include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
+        include: The Harness's index in `spec.harnesses.include`, or None in v1alpha3.
         blocked: Whether one of these manifests is invalid.
-        agent: The kagent 1.0 Agent that declares the pair, if there is one and it is valid.
+        agent: The kagent 1.0 Agent object, if there is one and it is valid.
     """
 
     pair: PairRef
@@ -62,7 +62,7 @@ class Candidate:
 
 @value_class
 class BrokenTemplate:
-    """The fields of an invalid AgentTemplate or Agent that are needed to find its pairs.
+    """The fields of an invalid AgentTemplate or Agent that say which Harnesses it runs on.
 
     `includes` lists the Harnesses that the object names. It is None in v1alpha3, where Harnesses select
     templates by `labels` alone.
@@ -76,7 +76,7 @@ class BrokenTemplate:
 
 @value_class
 class BrokenHarness:
-    """The name and label selector of an invalid Harness, kept to find the pairs that it affects.
+    """The name and label selector of an invalid Harness, kept to find the agents that it affects.
 
     `admission` is the selector. If it is None, the Harness selects no AgentTemplates.
     """
@@ -88,12 +88,12 @@ class BrokenHarness:
 
 @value_class
 class PairGraph:
-    """A candidate pair with its agent tree, runtime boundaries and diagnostics.
+    """A declared agent with its tree of sub-agents, its sandboxes and its diagnostics.
 
     Attributes:
-        tree: The tree, which may be partial so that later stages can report their errors too. None if the
-            root template is invalid.
-        blocked: Whether the pair depends on an invalid manifest.
+        tree: The tree, which may be partial so that later stages can report their errors too. None if the top
+            agent's template is invalid.
+        blocked: Whether the agent depends on an invalid manifest.
     """
 
     candidate: Candidate
@@ -113,7 +113,7 @@ def resolve_pairs(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[PairGraph]:
-    """Build and check the agent tree of every pair, sorted by namespace, Harness and template."""
+    """Build and check every agent's tree of sub-agents, sorted by namespace, Harness and template."""
     namespaces = split_namespaces(inventory)
     return [
         resolve_pair(candidate, namespaces.get(candidate.pair.namespace, Namespace()))
@@ -122,7 +122,7 @@ def resolve_pairs(
 
 
 def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
-    """Build a pair's agent tree and collect its structural errors, such as cycles."""
+    """Build an agent's tree of sub-agents and collect its structural errors, such as cycles."""
     agent = candidate.agent
     agent_errors = (
         tuple(error.with_pair(candidate.pair) for error in _check_agent(agent, namespace)) if agent else ()
@@ -154,11 +154,11 @@ def find_candidates(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[Candidate]:
-    """List the declared pairs in sorted order, even if their Harness or template is invalid.
+    """List the declared agents in sorted order, even if their Harness or template is invalid.
 
-    A template that sets `spec.harnesses.include` forms a pair with each Harness in that list. Any other
-    template forms a pair with each Harness in its namespace whose selector matches. kagent 1.0 templates form
-    pairs only through Agents.
+    A template that sets `spec.harnesses.include` gives one agent per Harness in that list. Any other template
+    gives one agent per Harness in its namespace whose selector matches. kagent 1.0 templates run only if an
+    Agent object uses them.
     """
     invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
     for template in broken:

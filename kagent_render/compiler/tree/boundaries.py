@@ -1,6 +1,6 @@
-"""Split an agent tree into runtime boundaries and validate the bindings in each one.
+"""Split an agent and its sub-agents into sandboxes, and validate the bindings in each one.
 
-A boundary is a group of agents that run in the same runtime: the root or a Dedicated agent, together with its
+The code calls a sandbox a "boundary". It runs the top agent or a Dedicated agent, together with that agent's
 Shared sub-agents.
 """
 
@@ -23,10 +23,10 @@ _RESERVED_NAME: Final = "user"
 
 @value_class
 class Boundary:
-    """The agents that share one runtime.
+    """The agents that share one sandbox.
 
     Attributes:
-        head: The root agent or a Dedicated agent.
+        head: The top agent or a Dedicated agent.
         shared: The sub-agents that run in this runtime, in tree order.
         dedicated: The sub-agents called from here that have separate runtimes, in tree order.
     """
@@ -37,17 +37,17 @@ class Boundary:
 
     @property
     def path(self) -> str:
-        """The binding path of the boundary's top agent. Empty if that agent is the pair's root."""
+        """The sandbox's Dedicated sub-agent, such as `reviewer/critic`. Empty for the top agent's sandbox."""
         return self.head.path
 
     @property
     def nodes(self) -> tuple[AgentNode, ...]:
-        """The boundary's top agent, followed by its Shared sub-agents."""
+        """The sandbox's top agent, followed by its Shared sub-agents."""
         return (self.head, *self.shared)
 
 
 def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
-    """Partition a tree into boundaries, starting with the root's."""
+    """Divide an agent and its sub-agents into sandboxes, starting with the top agent's."""
     return tuple(_build_boundary(node) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
 
 
@@ -102,7 +102,7 @@ def fold_name(name: str) -> str:
 
 
 def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
-    """Report invalid and duplicate binding names in a boundary.
+    """Report invalid and duplicate binding names in a sandbox.
 
     Runtimes use binding names as tool names, so Shared and Dedicated bindings must not collide.
     """

@@ -1,4 +1,4 @@
-"""Expand a root AgentTemplate into a tree with one node per agent binding."""
+"""Expand an agent's AgentTemplate into a tree with one node per sub-agent."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kagent_render.manifests.hub import Agent, AgentBinding, AgentTemplate, Harn
 _T = TypeVar("_T")
 
 MAX_NODES: Final = 64
-"""Maximum number of agents in a tree, including the root."""
+"""Maximum number of agents in a tree, including the top agent."""
 
 
 @value_class
@@ -35,7 +35,7 @@ class Namespace:
 
 
 def split_namespaces(inventory: Inventory) -> dict[str, Namespace]:
-    """Group an inventory's Harnesses and AgentTemplates by namespace, sorted by name."""
+    """Group a project's Harnesses and AgentTemplates by namespace, sorted by name."""
     harnesses = _by_namespace(inventory.harnesses)
     templates = _by_namespace(inventory.templates)
     broken_harnesses = _broken_by_namespace(inventory, "Harness")
@@ -73,12 +73,12 @@ class AgentNode:
     """An agent in the tree. A template that is bound twice has two nodes.
 
     Attributes:
-        path: The binding names from the root to this node, joined by `/`. Empty for the root.
-        binding: The binding that created this node. None for the root.
+        path: The binding names from the top agent to this one, joined by `/`. Empty for the top agent.
+        binding: The binding that created this node. None for the top agent.
         tool: The binding's index in the parent's `spec.tools`.
         parent: The path of the parent node.
-        boundary: The path of the node whose runtime runs this agent.
-        agent: The kagent 1.0 Agent that the tree belongs to. Set only on the root.
+        boundary: The path of the top agent in this agent's sandbox.
+        agent: The kagent 1.0 Agent that the tree belongs to. Set only on the top agent.
     """
 
     template: AgentTemplate
@@ -97,27 +97,27 @@ class AgentNode:
 
     @property
     def isolation(self) -> Isolation:
-        """Whether the agent is Shared or Dedicated. The root agent counts as Dedicated."""
+        """Whether the agent is Shared or Dedicated. The top agent counts as Dedicated."""
         return self.binding.isolation if self.binding else Isolation.DEDICATED
 
     @property
     def name(self) -> str:
-        """The binding name, or for the root the name of its Agent or template."""
+        """A sub-agent's binding name or, for the top agent, the name of its Agent object or template."""
         return self.binding.name if self.binding else self.owner.name
 
     def child_path(self, binding: AgentBinding) -> str:
-        """Return the binding path of the sub-agent that `binding` adds to this agent."""
+        """Return the path, such as `reviewer/critic`, of the sub-agent that `binding` adds to this agent."""
         return f"{self.path}/{binding.name}" if self.binding else binding.name
 
     @property
     def description(self) -> str:
-        """The binding's description, or the template's description for the root."""
+        """The description in a sub-agent's binding or, for the top agent, in its template."""
         return self.binding.description if self.binding else self.template.description
 
 
 @value_class
 class AgentTree:
-    """The root agent, and a list of all nodes in depth-first order."""
+    """The top agent, and a list of all nodes in depth-first order."""
 
     root: AgentNode
     nodes: tuple[AgentNode, ...]
@@ -161,7 +161,7 @@ def build_tree(root: AgentTemplate, namespace: Namespace, agent: Agent | None = 
 
 
 class _TreeBuilder:
-    """Builds a pair's agent tree depth first. `errors` is keyed by (template name, `spec.tools` index)."""
+    """Builds a tree of sub-agents depth first. `errors` is keyed by (template name, `spec.tools` index)."""
 
     def __init__(self, root: AgentTemplate, namespace: Namespace) -> None:
         self.errors: dict[tuple[str, int], Diagnostic] = {}

@@ -84,7 +84,7 @@ class Member:
     """An agent at one place in the tree of agents that call each other.
 
     Attributes:
-        path: The binding path, which is empty for the top agent.
+        path: The sub-agent's path, such as `reviewer/critic`. Empty for the top agent.
         name: The agent's name, as `namespace/name` if its caller is in another namespace.
         document: Its manifest. None if that is missing or invalid, or if it appears earlier in the tree.
         prompt: The system prompt after template expansion.
@@ -107,7 +107,7 @@ class Member:
 
     @property
     def image(self) -> str:
-        """The image of a BYO agent, as it is written."""
+        """The image of a BYO ("bring your own") agent, as it is written."""
         return self.get("spec", "byo", "deployment", "image") or ""
 
 

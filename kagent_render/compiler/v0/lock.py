@@ -1,4 +1,4 @@
-"""Build the lock of a kagent 0.x agent. It has the format of a pair's lock, without boundaries.
+"""Build the lock of a kagent 0.x agent. It has the usual lock format, but lists no sandboxes.
 
 `diff` skips an agent whose lock is unchanged, so the digests must cover everything that the review compares.
 """

@@ -38,7 +38,7 @@ _CHART_MODEL: Final = {
 def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inventory, list[Diagnostic]]:
     """Add an AgentTemplate for each Declarative agent, with Dedicated sub-agents as in kagent 0.x.
 
-    Return the new inventory, and a warning for each feature that is unavailable in a local run.
+    Return the updated objects, and a warning for each feature that is unavailable in a local run.
     """
     runnable = {
         (it.pair.namespace, it.pair.template): it.members[0]
@@ -78,7 +78,7 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
 
 
 class _Builder:
-    """Collects the objects of the preview. Each agent gets its own copy of its model and servers."""
+    """Collects the objects for a local run. Each agent gets its own copy of its model and servers."""
 
     def __init__(self, inventory: Inventory) -> None:
         self.harnesses, self.templates = dict(inventory.harnesses), dict(inventory.templates)

@@ -49,7 +49,7 @@ class Package:
         object.__setattr__(self, "_paths", tuple(ordered))
 
     def subtree(self, path: str) -> Package:
-        """Return the package rooted at the directory `path`, or an empty one if it does not exist.
+        """Return the files under the directory `path` as a new `Package`, which is empty if there are none.
 
         Files that link to something outside that directory are omitted, as Agent Plugins 1.0.0 §4.1 requires.
         Their paths are listed in the result's `outside` attribute.
@@ -116,7 +116,7 @@ class Package:
 
 
 def tree_digest(package: Package) -> str:
-    """Return the `sha256:<hex>` digest of a package's paths, modes and contents.
+    """Return the `sha256:<hex>` digest of the files' paths, modes and contents.
 
     It hashes one line per file, sorted by path: `mode SP path NUL size NUL sha256(content) LF`.
     """
@@ -146,7 +146,7 @@ class PinnedSelection:
 
 @value_class
 class LockedContent:
-    """A stand-in for an artifact that is unavailable offline: its digests, taken from committed locks."""
+    """An artifact's digests from the committed locks, used in place of its files when offline."""
 
     error: ArtifactError
     selections: tuple[PinnedSelection, ...]
