@@ -273,7 +273,7 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
         if line is not None:
             raise _not_vendorable_error(
                 source,
-                f"line {line} of `{sanitize_text(path)}` lets Git convert files on checkout",
+                f"line {line} of `{sanitize_text(path)}` would make Git alter the files on checkout",
                 "remove that file from the artifact, or choose a `source.path` that excludes it",
             )
 

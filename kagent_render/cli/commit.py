@@ -40,7 +40,7 @@ from kagent_render.pipeline.results import exit_code_for
     is_flag=False,
     flag_value="",
     metavar="[REMOTE]",
-    help="Push the branch. Defaults to its configured push remote, or `origin`.",
+    help="Push the branch to REMOTE. Default: the branch's push remote, or `origin`.",
 )
 @click.option("-m", "--message", help="Commit message. A trailer with the source commit is appended.")
 @click.option("--keep-going", is_flag=True, help="Commit the valid agents even if others fail.")

@@ -88,7 +88,9 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
 def _adopt(path: Path, survey: Survey, target: str) -> None:
     configs = {name: propose_config(survey, name, target, it) for name, it in survey.environments.items()}
     if len(configs) > 1:
-        click.echo("some entry points define the same objects, so each environment gets a project", err=True)
+        click.echo(
+            "some entry points define the same objects, so each environment gets its own project", err=True
+        )
     _create_project(path, {posixpath.join(name, CONFIG_FILE): it[0] for name, it in configs.items()}, target)
     lines = (
         [f"objects without a namespace go into `{survey.namespace}`; see spec.namespace"]

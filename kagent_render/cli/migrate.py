@@ -31,7 +31,11 @@ from kagent_render.sources.git.repository import find_work_tree_root
 @click.command()
 @path_argument
 @click.option("--dry-run", is_flag=True, help="Print the changes as a diff instead of writing them.")
-@click.option("--allow-shell", is_flag=True, help="Accept only the shell that kagent 1.0 gives every agent.")
+@click.option(
+    "--allow-shell",
+    is_flag=True,
+    help="Accept that kagent 1.0 gives every agent a shell, but no other new access.",
+)
 @click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")
 @click.option("--keep-going", is_flag=True, help="Convert the other Agents if some cannot be converted.")
 @click.option("--expand-charts", is_flag=True, help="Replace Helm templates with their converted output.")

@@ -77,7 +77,7 @@ lock_options = add_options(
     _downloads("--frozen", is_flag=True, help="Same as --locked --offline."),
 )
 update_images_option = _downloads(
-    "--update-images", is_flag=True, help="Resolve AgentPlugin image tags again."
+    "--update-images", is_flag=True, help="Lock the current digest of each AgentPlugin image tag."
 )
 
 _COMMON = (

@@ -411,8 +411,8 @@ def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
         if use.destination.scheme == "http":
             yield _credential_diagnostic(
                 use.origin,
-                f"requests to `{use.destination.host}` do not use TLS, so the gateway will send the Secret"
-                " unencrypted or not inject it",
+                f"requests to `{use.destination.host}` do not use TLS, so the egress gateway will either send"
+                " the Secret unencrypted or leave it out",
                 "enable TLS on the host and use an `https://` URL",
                 Severity.WARNING,
             )

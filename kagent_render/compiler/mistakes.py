@@ -42,8 +42,9 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
             yield server.document.diagnostic(
                 Reason.EGRESS_UNSUPPORTED,
                 ("spec", "url"),
-                "in a cluster, `localhost` is the agent itself",
-                hint=f"commit the deployed server's URL, and use `kagent-apply run --mcp {server.name}=URL`",
+                "in a cluster, `localhost` points to the agent itself, not to this MCP server",
+                hint=f"commit the deployed server's URL; for local runs, override it with"
+                f" `kagent-apply run --mcp {server.name}=URL`",
                 severity=Severity.WARNING,
             )
 

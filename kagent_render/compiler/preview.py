@@ -42,7 +42,8 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
             owner.document.diagnostic(
                 Reason.EGRESS_UNSUPPORTED,
                 ("spec", *field),
-                "this run uses `localhost`, because Substrate's egress rules do not allow IP addresses",
+                "this run replaces the IP address with `localhost`, because Substrate's egress rules allow"
+                " only host names",
                 hint="write `localhost` here, so that `kagent-render render` accepts it too",
                 severity=Severity.WARNING,
             )

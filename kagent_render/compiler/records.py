@@ -93,7 +93,9 @@ class _RecordLoader:
         record = self._decode(document.value)
         if record.name in self.known:
             hint = "choose a different name"
-            raise RecordInvalidError(("metadata", "name"), f"the record `{record.name}` already exists", hint)
+            raise RecordInvalidError(
+                ("metadata", "name"), f"capability record `{record.name}` already exists", hint
+            )
         message = "a custom capability record must list `spec.images` and cannot set `spec.default`"
         if record.default:
             raise RecordInvalidError(("spec", "default"), message, "remove `default`")
@@ -102,7 +104,7 @@ class _RecordLoader:
         for image in sorted(record.images):
             other = self._images.setdefault((record.adapter, image), record)
             if other is not record:
-                message = f"the record `{other.name}` already lists the image `{image}`"
+                message = f"capability record `{other.name}` already lists the image `{image}`"
                 raise RecordInvalidError(
                     ("spec", "images"), message, "list each image in only one capability record"
                 )
@@ -195,7 +197,9 @@ def check_records_used(
     for record in records.known:
         covered = {(record.adapter, image) for image in record.images}
         if record.name in records.custom and not covered & runtimes:
-            message = f"no `{record.adapter}` Harness uses an image listed in the record `{record.name}`"
+            message = (
+                f"no `{record.adapter}` Harness uses an image listed in capability record `{record.name}`"
+            )
             hint = "correct `spec.images` or `spec.sameAs`, or remove the record"
             yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
     read = {document.path for document in records.custom.values()}

@@ -159,7 +159,7 @@ class LocalBranch:
             raise BranchError(f"`{short}` is not a valid branch name", "choose another name")
         if short.startswith("refs/"):
             bare = short.removeprefix(_HEADS)
-            raise BranchError(f"`{short}` is a full ref name", f"use `--branch {bare}`")
+            raise BranchError(f"`{short}` is a full ref name, not a branch name", f"use `--branch {bare}`")
 
     def tip(self) -> str | None:
         """Return the branch's commit ID, or None if the branch does not exist.
@@ -410,7 +410,7 @@ class _BranchPublisher:
         self._local.check_not_checked_out()
         if self._local.tip() == self._source.commit:
             raise BranchError(
-                f"`{self._local.name}` points to the source commit, so it is not an output branch",
+                f"`{self._local.name}` points to the commit being rendered, so it is not an output branch",
                 "choose another branch; it will be created if it does not exist",
             )
 

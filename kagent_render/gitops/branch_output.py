@@ -151,7 +151,7 @@ def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[
             config, _ = read_config(Subdirectory(branch, project), BRANCH_CONFIG)
             if config is None:
                 raise RenderError(
-                    f"`{printable(path)}` on the branch is invalid, so its output cannot be found",
+                    f"`{printable(path)}` on the branch is invalid, so the project's output cannot be found",
                     "remove that file and the project's output directory from the branch",
                 )
             yield project, output_path(project, config.output)

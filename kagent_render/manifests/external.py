@@ -99,5 +99,5 @@ def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic
                 Reason.BUILD_UNSUPPORTED,
                 ("kind",),
                 f"`{entry.label}` would deploy the external {document.ref.kind} `{document.ref.name}`",
-                hint=f"keep `{EXTERNAL_DIRECTORY}/` out of the build, or make it an ordinary manifest",
+                hint=f"keep `{EXTERNAL_DIRECTORY}/` out of the build, or move the object to your manifests",
             )

@@ -191,7 +191,7 @@ class GoogleChatSpec(OpenModel):
             "Google Chat needs `projectId`, `topicName` and `subscriptionName` when it is enabled",
             is_valid=lambda block: not block.get("enabled") or all(name in block for name in _PUBSUB_FIELDS),
             reads=("enabled", *_PUBSUB_FIELDS),
-            hint="set the three fields, or remove `enabled`",
+            hint="set all three fields, or remove `enabled`",
         ),
     )
 

@@ -308,7 +308,7 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
         if one.path == other.path and one.label != other.label:
             raise RenderError(
                 printable(f"`{one.label}` and `{other.label}` define the same objects differently"),
-                "split the file so that each environment has its own, then run `kagent-render init` again",
+                "give each environment a separate file, then run `kagent-render init` again",
             )
     # New projects would be inside the directory that is deployed, and so be deployed with it.
     if pairs and any(map(_is_outside, entrypoints)):

@@ -47,8 +47,8 @@ def check_installation(root: Root) -> Diagnostic:
         Reason.MIGRATION_INCOMPLETE,
         "kagent 0.x cannot read the converted manifests",
         severity=Severity.WARNING,
-        hint="do not merge or apply them until the cluster runs kagent 1.0; a deployer that prunes would "
-        "delete the running agents",
+        hint="do not merge or apply them until the cluster runs kagent 1.0; with pruning on, Argo CD or "
+        "Flux would delete the running agents",
         source=root.config.document.position(("spec", "target")) if root.config else None,
     )
     for document in (it for path in _list_manifests(checkout) for it in _read_if(checkout, path, b"kagent")):
@@ -98,7 +98,8 @@ def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> 
                         Reason.MIGRATION_INCOMPLETE,
                         f"`{path}` refers to {what}, and will not apply to the converted objects",
                         severity=Severity.WARNING,
-                        hint="update it; kagent 1.0 has the group `api.kagent.dev`, and no pod per agent",
+                        hint="update the file; kagent 1.0 uses the API group `api.kagent.dev`, and agents"
+                        " no longer have their own pods",
                         source=SourcePosition(checkout.to_project(path), line, 1),
                     )
 

@@ -242,7 +242,7 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
                     ("spec", "substrate", key),
                     f"the placeholder `{value}` is copied into the new Harnesses",
                     hint=f"set `spec.substrate.{key}` before you migrate; "
-                    f"afterwards, edit `spec.substrate.{target}` of each Harness in {names}",
+                    f"if that is too late, edit `spec.substrate.{target}` of each Harness in {names}",
                     severity=Severity.WARNING,
                 )
                 yield Finding(unit.root, warning)

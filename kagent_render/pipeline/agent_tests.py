@@ -92,7 +92,7 @@ class AgentTests:
         self._report, self._files, self._names = report, report.root.files, report.names
         listing = self._files.files(TEST_DIRECTORY)
         for path in (*(it.path for it in listing.unreadable), *(it.path for it in listing.skipped)):
-            self._reject(path, "the path is unreadable or a link", "use a regular file")
+            self._reject(path, "the path cannot be read, or is a symbolic link", "use a regular file")
         for path in (it for it in listing.paths if it.endswith((".yaml", ".yml"))):
             self._read_file(path)
         saved = () if self.errors else self._files.files(TRANSCRIPT_DIRECTORY).paths

@@ -394,7 +394,7 @@ def _report_unused(
     for entry in (index[key] for key in sorted(index) if key not in wanted):
         source = parse_safe_identity(entry.identity)
         described = format_source(source) if source is not None else "an invalid source"
-        yield _diagnostic(INDEX_PATH, f"no template uses {described}", entry.line)
+        yield _diagnostic(INDEX_PATH, f"{described} is vendored, but no AgentTemplate uses it", entry.line)
     listed = {content_name(entry.digest) for entry in index.values()}
     for path in (f"{STORE_DIRECTORY}/{name}" for name in plan.removed if name not in listed):
         yield _diagnostic(path, f"`{path}` is not listed in `{INDEX_PATH}`")

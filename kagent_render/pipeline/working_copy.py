@@ -123,7 +123,7 @@ def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagn
                 yield template.document.diagnostic(
                     Reason.SKILL_PIN_OUTDATED,
                     (*fields[source], "git", "commit"),
-                    f"`{path}/{changed}` differs from the pinned commit, which is what the agent gets",
+                    f"`{path}/{changed}` has changed, but the agent still gets the pinned commit's version",
                     hint=f"to deploy the change, commit it and run `kagent-render upgrade {name}`",
                     severity=Severity.WARNING,
                 )

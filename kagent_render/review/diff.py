@@ -204,7 +204,7 @@ def _match_roots(
     is_top = (head.options.path / ".git").exists()
     if not old and not new and not is_top:  # A repository may have no agents yet, but a path may be mistyped.
         raise RenderError(
-            f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",
+            f"no `kagent-render.yaml` found in, above or below `{head.options.path}` in either revision",
             missing_project_hint(head.options),
         )
     for path in sorted(old.keys() | new.keys()):

@@ -638,8 +638,8 @@ def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
     """Yield, for comparison, each config value that plugins can set, after all plugins are merged.
 
     Removing a single key counts as widening, because an unknown default then applies. Removing a whole
-    toolset or enabled chat platform does not. Each of those gets its own `Fact.scope`, so that
-    `compare_facts` can tell the two cases apart.
+    toolset or enabled chat platform does not. So each toolset and enabled platform has its own
+    `Fact.scope`: `compare_facts` treats a removal as neutral if the value's whole scope is gone.
     """
     for file, config in config_map_values(compiled.agent, compiled.configured).items():
         for subtree in (name for name in ALLOWED_SUBTREES if name in config):

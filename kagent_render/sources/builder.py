@@ -274,7 +274,7 @@ class Builder:
         for it in documents:
             title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
             for problem in read_markers(" ".join([it.ref.api_version, it.ref.kind, *it.value])):
-                message = f"an object in this build may be an agent, because its type is unknown: {problem}"
+                message = f"an object in this build has an unknown kind, so it may be an agent: {problem}"
                 self._warn(
                     Reason.VARIABLE_UNRESOLVED, position, message, "write its type without variables", "kind"
                 )
@@ -284,7 +284,7 @@ class Builder:
                         f"Flux 1.9 applies nothing from this Kustomization, because in `{title}` {problem}"
                     )
                     self._warn(
-                        Reason.BUILD_FAILED, position, message, "define it, or write `$${` for a literal `${`"
+                        Reason.BUILD_FAILED, position, message, "define the variable, or escape `${` as `$${`"
                     )
 
     def _check_sources(self, variables: Variables, text: str, path: str) -> None:

@@ -291,7 +291,7 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
     for field, names in known.items():
         for name, value in as_mapping(get_field(deployer.options, *field)).items():
             if value and name not in names:
-                message = f"the option `{sanitize_text(name)}` may change the agents, but is not evaluated"
+                message = f"the renderer ignores `{sanitize_text(name)}`, which may change the agents"
                 hint = "make the change in a kustomization, or list another entry point in `spec.entrypoints`"
                 yield deployer.report((*field, name), message, hint)
 
@@ -312,7 +312,7 @@ def _check_overridden_files(
     for name in names if deployer.kind == "argocd" else ():
         if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
             plan.inputs.add(path)
-            message = f"`{checkout.to_project(path)}` changes what is deployed, but is not evaluated"
+            message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
             yield deployer.report(("path",), message, "make the same change in a kustomization instead")
     if hidden := min((it for it in plan.inputs if is_ignored(it) and checkout.exists(it)), default=None):
         message = (

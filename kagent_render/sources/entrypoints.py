@@ -276,7 +276,7 @@ class Finder:
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
-                    "this ApplicationSet may deploy agents, but its namespace and patches are not evaluated",
+                    "this ApplicationSet may deploy agents; the renderer ignores its namespace and patches",
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )

@@ -116,7 +116,9 @@ class ChartBuild:
         directory = posixpath.dirname(self.checkout.to_repository(chart.path))
         for link in self.checkout.links(directory):
             position = SourcePosition(self.checkout.to_project(link), 1, 1)
-            raise _error(position, "symbolic links in a chart are not followed", "replace it with its target")
+            raise _error(
+                position, "symbolic links in a chart are not supported", "replace the link with a copy"
+            )
         output = self.checkout.to_repository(self.config.output)
         paths = (path for path in self.checkout.files(directory) if not is_within(path, output))
         files = {path[len(directory) :].lstrip("/"): path for path in paths}

@@ -233,7 +233,7 @@ class _Scanner:
             self._scan_replacement(at, entry)
         elif key.startswith("helmchart"):
             hint = "move it to a kustomization without agents, or list a local chart in `spec.entrypoints`"
-            self._reject(at, "a Helm chart inside a kustomization is not built", hint)
+            self._reject(at, "kagent-render cannot build a Helm chart inside a kustomization", hint)
         elif key not in (*_INERT_FIELDS, *_FIELDS_WITHOUT_PATHS):
             self._reject(
                 (key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it"
@@ -250,7 +250,7 @@ class _Scanner:
             self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
         elif _REMOTE.match(name):
             hint = "commit a copy (see `kustomize localize`), or move this to a kustomization without agents"
-            self._reject(at, "remote bases and files are not downloaded", hint)
+            self._reject(at, "kagent-render does not download remote bases or files", hint)
         elif (path := resolve_path(self._directory, name)) is None:
             hint = "use a relative path to a file in the same Git repository"
             self._reject(at, f"`{sanitize_text(name)}` is outside the repository", hint)
@@ -356,7 +356,9 @@ class _Scanner:
                 self._plan.generated.update(walk_strings(_select(config, "metadata", "name")))
             else:
                 hint = "use kustomize's own fields, or move the plugin to a kustomization without agents"
-                self._reject(at, f"the kustomize plugin `{sanitize_text(kind)}` is not run", hint)
+                self._reject(
+                    at, f"kagent-render refuses to run the kustomize plugin `{sanitize_text(kind)}`", hint
+                )
         return True
 
     def _load_plugins(self, at: FieldPath, name: object) -> list[Any]:
@@ -368,7 +370,7 @@ class _Scanner:
                 return []
             fields = {key for values in included.rewritten.values() for it in values for key in _keys(it)}
             if fields - set(_INERT_FIELDS):
-                message = "a kustomization that modifies plugin configurations is not built"
+                message = "kagent-render cannot build a kustomization that modifies plugin configurations"
                 self._reject(at, message, "list the configuration files directly")
             self._plan.include(replace(included, resources=set()))
             files = included.resources

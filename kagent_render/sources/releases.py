@@ -94,7 +94,7 @@ def check_releases(
                 ("kind",),
                 f"this {release.document.ref.kind} installs the agents of the chart"
                 f" `{checkout.to_project(release.chart)}`, but no entry point builds it with the same values",
-                hint="keep its values in files, and list the chart and those files in `spec.entrypoints`;"
+                hint="keep Helm values in files, and list the chart and those files in `spec.entrypoints`;"
                 " with Flux, start `valuesFiles` with the chart's `values.yaml`",
                 severity=Severity.WARNING,
                 sensitive=True,

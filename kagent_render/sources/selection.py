@@ -206,7 +206,7 @@ class _ProjectBuild:
                 yield document.diagnostic(
                     Reason.AGENT_NOT_COMPILED,
                     ("kind",),
-                    f"{document.ref.kind} `{document.ref.name}` is in no entry point, so it is not compiled",
+                    f"{document.ref.kind} `{document.ref.name}` is not compiled: no entry point includes it",
                     hint="add its kustomization to `spec.entrypoints`, or exclude the file in `spec.sources`",
                     severity=Severity.WARNING,
                 )

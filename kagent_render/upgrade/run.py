@@ -293,7 +293,7 @@ def _report_untracked(pin: Pin) -> Diagnostic:
         hint = "add the tag, as in `runtime:1.2@sha256:…`"
     else:
         message = "the commit was skipped because it has no branch or tag to follow"
-        hint = "name one in a comment after the commit, such as `# main`"
+        hint = "name a branch or tag in a comment after the commit, such as `# main`"
         if any(it.path.endswith(".json") for it in pin.occurrences):
             hint = "JSON has no comments, so write the branch or tag in place of the commit"
     return pin.document.diagnostic(

@@ -455,7 +455,7 @@ def test_no_root_on_either_side_is_an_error_only_in_a_subdirectory(repository: P
     commit(repository, "no root")
     assert "no agents found" in diff(repository).out
     result = diff(repository, "--path", "missing")
-    assert (result.status, "on either side" in result.err) == (2, True)
+    assert (result.status, "in either revision" in result.err) == (2, True)
 
 
 def test_directory_outside_git_is_an_error(team: Path) -> None:

@@ -327,7 +327,7 @@ def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diag
                 provenance.field,
                 f"{description} and {first[name]} are both named `{name}`, so the runtime could call only"
                 " one",
-                hint="select one of them, or rename the binding or the tool",
+                hint="give the agent only one of them, or rename the binding or the tool",
             )
 
 

@@ -184,7 +184,7 @@ def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
         yield from _check_variable_references(variant, tool)
         if variant is Variant.CLAUDE and tool.tools:
             field = Provenance(binding.document, (*binding.field, "tools"))
-            hint = "remove the list, and limit the tools on the server itself"
+            hint = "remove the tool list, and limit the tools on the server itself"
             yield _ignored(
                 variant, field, f"this list, so the agent can call every tool of `{server.name}`", hint
             )

@@ -215,7 +215,7 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
     problems = [note] if note else []
     if manifest.name not in ("", plugin.name):
         problems.append(
-            f"its manifest has the name `{manifest.name}`, so the agent looks up its skills under that name"
+            f"`plugin.yaml` says `{manifest.name}`, so the agent looks up the skills under that name"
         )
     if problems:
         yield _image_warning(

@@ -181,7 +181,7 @@ def _report_reserved(entry: PluginVariable) -> Diagnostic:
         entry,
         Reason.RESERVED_ENV_NAME,
         f"`{entry.name}` is reserved by the operator; setting it twice makes the workload invalid",
-        hint="remove the variable; it is omitted from the output",
+        hint="remove the variable from the plugin; the rendered output already omits it",
     )
 
 

@@ -204,7 +204,9 @@ def _parse_capability(name: str, entry: _Entry) -> Capability:
     path = ("spec", "capabilities", name)
     value = _parse_value(name, entry.value, (*path, "value"))
     if entry.others and not isinstance(value, tuple):
-        raise RecordInvalidError((*path, "others"), "`others` requires a list value", "remove `others`")
+        raise RecordInvalidError(
+            (*path, "others"), "`others` requires `value` to be a list", "remove `others`"
+        )
     evidence = entry.evidence or ""
     if not evidence.strip() and not (entry.evidence is None and value == UNPROVEN):
         hint = "describe the test run, or use `{value: unproven}`"

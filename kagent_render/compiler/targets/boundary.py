@@ -172,7 +172,7 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
             yield skill.provenance.document.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,
                 skill.provenance.field,
-                f"{owner.title} has {which} `{skill.name}`{source} in the same runtime",
+                f"{owner.title} has {which} `{skill.name}`{source} in the same sandbox",
                 hint=f"use the same source in both AgentTemplates, or {skill.provenance.isolation_hint}",
             )
 

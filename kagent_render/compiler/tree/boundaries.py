@@ -160,7 +160,7 @@ def _duplicate_name_error(
     return template.document.diagnostic(
         Reason.DUPLICATE_BINDING_NAME,
         ("spec", "tools", tool, "agent", "name"),
-        f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same runtime "
+        f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same sandbox "
         "(names ignore case and treat `-` as `_`)",
         hint=hint,
     )

@@ -257,5 +257,5 @@ def _too_large_error(parent: AgentTemplate, tool: int, root: AgentTemplate) -> D
         ("spec", "tools", tool, "agent"),
         f"the tree of {root.title} has more than {MAX_NODES} agents"
         " (an agent that is bound twice counts twice)",
-        hint=f"remove agent bindings from the tree of {root.title}",
+        hint=f"remove some direct or nested sub-agents of {root.title}",
     )

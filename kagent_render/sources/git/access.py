@@ -159,12 +159,16 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
     prefix, base = max(rules, key=lambda rule: len(rule[0]), default=("", ""))
     rest = url.removeprefix(prefix)
     if rules and ".." in unquote(rest).split("/"):
-        raise GitFetchError("the URL could escape an `insteadOf` rule's base URL", "remove `..` from the URL")
+        raise GitFetchError(
+            "the URL's `..` could lead outside the base URL of a Git `insteadOf` rule",
+            "remove `..` from the URL",
+        )
     match = _HTTP_URL.fullmatch(base)
     if match is None:
         if re.fullmatch(r"\w+://[^/]*[^/@]|[^:/]*[^:/@]", base) and not rest.startswith("/"):
             raise GitFetchError(
-                "the URL would alter an `insteadOf` rule's host name", "end the rule with `/`"
+                "a Git `insteadOf` rule would append part of the URL to its host name",
+                "end the rule with `/`",
             )
         return base + rest, "", None
     scheme, userinfo, location = match.groups("")
