@@ -19,7 +19,7 @@ def main() -> None:
     parser.add_argument(
         "--engine",
         choices=[*ENGINES, "echo"],
-        help="`echo` repeats each message without calling a model (default: the Harness's variant)",
+        help="the engine to run (default: chosen by the Harness); `echo` repeats messages without a model",
     )
     arguments = parser.parse_args()
     try:

@@ -359,7 +359,7 @@ class _Session:
 
     async def _check_request(self, request: httpx2.Request) -> None:
         if request.method == "DELETE" and not self._terminate:
-            raise ConnectionAbortedError("the session is left open")
+            raise ConnectionAbortedError("not sending DELETE, so that the MCP session stays open")
 
     async def _check_response(self, response: httpx2.Response) -> None:
         """Record the HTTP status and session state, which the SDK hides, and limit the body's size."""

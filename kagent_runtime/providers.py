@@ -19,7 +19,7 @@ _PROBLEMS: Final = {
     "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
     "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
     "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
-    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or bind fewer tools"),
+    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or use fewer tools"),
     "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
     "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
     "MODEL_REPLY_FILTERED": ("refused or filtered its reply", "rephrase the message"),
@@ -68,7 +68,7 @@ def model_error(reason: str, model: str, url: str, status: int, detail: str) -> 
     if status:
         message += f" (HTTP {status})"
     if reason == "MODEL_AUTHENTICATION_FAILED" and not _has_credentials():
-        hint = "no API key was sent; provide the ModelConfig's Secret, on this machine with `--secrets`"
+        hint = "no API key was sent; provide the ModelConfig's Secret (for a local run, with `--secrets`)"
     elif status == 404 and url and not urlsplit(url).path.strip("/"):
         hint = f"{hint}; most OpenAI-compatible servers need `/v1` at the end of the URL"
     # Providers quote parts of a rejected key, which `redact` would not find.

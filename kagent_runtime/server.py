@@ -83,7 +83,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         after = await _read_after(context)
         log = await self._attach(request.id, context)
         if log.waiting and after >= len(log.events):
-            await abort(context, "NOT_FOUND", "the actor has no record of the answer")
+            await abort(context, "NOT_FOUND", "the task is still waiting for the user's answer")
         async for event in log.follow(after):
             yield event
 
@@ -132,7 +132,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         actor = await self._resolve(context)
         after = await _read_after(context)
         if after and after > len((await self._attach(message.task_id, context)).events):
-            await abort(context, "NOT_FOUND", "the actor has no record of the question")
+            await abort(context, "NOT_FOUND", "the actor has no record of asking for this input")
         # The turn's task copies the context of this request.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))

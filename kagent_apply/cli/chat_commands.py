@@ -101,7 +101,7 @@ class ChatCommands:
 
     def _require_development(self, command: str) -> Development:
         if self.development is None:
-            raise ConfigError(f"`{command}` needs the agent's source files", "use it in `kagent-apply run`")
+            raise ConfigError(f"`{command}` needs the agent's source files", "chat with `kagent-apply run`")
         return self.development
 
     def _fork(self, checkpoint_id: str) -> str:
@@ -112,7 +112,7 @@ class ChatCommands:
     def _list(self, instance_id: str) -> None:
         now = datetime.now(UTC)
         instances = self.client.list_instances(self.namespace).agent_instances
-        _note(f"Instances (this chat is in {instance_id}):")
+        _note(f"Instances (you are chatting with {instance_id}):")
         click.echo(format_instances(instances, now, self.screen, creators=False), err=True)
         if checkpoints := self.client.list_checkpoints(self.namespace).checkpoints:
             click.echo(f"\nCheckpoints:\n{format_checkpoints(checkpoints, now, self.screen)}", err=True)
@@ -131,7 +131,7 @@ def _usage_error(word: str) -> ConfigError:
     if word in _USAGE:
         return ConfigError(f"wrong number of arguments for `{word}`", f"type `{_USAGE[word]}`")
     near = suggest(word.lower(), _USAGE, cutoff=0.65)
-    hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send it"
+    hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send a message"
     return ConfigError(f"unknown command `{printable(word)}`", hint)
 
 

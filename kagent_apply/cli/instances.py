@@ -186,7 +186,7 @@ def share() -> None:
     type=click.Choice(["read-only", "read-write"]),
     default="read-only",
     metavar="ACCESS",
-    help="read-only (default), or read-write to also send messages and cancel tasks.",
+    help="What the token allows: read-only (default), or read-write to also send and cancel.",
 )
 def create_share(context: ClientContext, instance_id: str, permission: str) -> None:
     """Share an instance and print the token. The token is shown only once."""

@@ -51,7 +51,7 @@ def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
         if not pairs:
             raise ConfigError(
                 "the server has no agents that you may list",
-                "check the namespace, your groups in the server's `--policy`, and `kagent-apply doctor`",
+                "check the namespace and the server's `--policy`, or run `kagent-apply doctor`",
             )
         name = choose_agent(name, [f"{it.namespace}/{it.harness}/{it.agent_template}" for it in pairs])
     return name.split("/")

@@ -90,9 +90,9 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
         callback=_parse_assignments,
         help="Replace an MCP server with a URL or a stdio command, or leave it out. Can be repeated.",
     )
-    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Pass a variable to the commands.")
+    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Variable for --mcp commands.")
     @_servers(
-        "--mcp-secrets", multiple=True, metavar="NAME", help="Send this server's Secrets to its new URL."
+        "--mcp-secrets", multiple=True, metavar="NAME", help="Send this server's Secrets to its --mcp URL."
     )
     @functools.wraps(function)
     def wrapper(
@@ -285,7 +285,7 @@ class Development:
         self.workspace.compile()
         if self.workspace.report_errors(self.pair) or self.pair not in self.workspace.plan.pairs:
             raise ConfigError(
-                "the edited agent cannot run, so the conversation is unchanged", "fix it and try again"
+                "the edited agent cannot run, so the conversation is unchanged", "fix the errors and retry"
             )
 
     def _revision_of(self, instance_id: str) -> str:

@@ -115,12 +115,13 @@ def _select(
     cause = error and printable(f"{error.source}: {error.message} ({error.reason})")
     if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
         if error and not names:
-            click.echo(f"warning: servers may be left out, because of an error: {cause}", err=True)
+            click.echo(f"warning: a project error may hide some MCP servers: {cause}", err=True)
         return selected
     if error:
         raise ConfigError(f"no MCP server is selected, and the project has an error: {cause}", error.hint)
     raise ConfigError(
-        "no MCP server is selected", "pass a server's name, or bind a server to an agent and pin it"
+        "no MCP server is selected",
+        "name a server, or add one to an agent's tools and run `kagent-apply tools pin`",
     )
 
 

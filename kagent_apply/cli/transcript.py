@@ -54,7 +54,7 @@ def transcript(context: ClientContext, instance_id: str) -> None:
     "--state",
     type=click.Path(path_type=Path, file_okay=False),
     envvar="KAGENT_APPLY_STATE",
-    help="The server's --state, if it has one.",
+    help="The --state directory that was passed to `serve`, if any.",
 )
 def logs(instance_id: str, state: Path | None) -> None:
     """Print the logs of an instance on this machine.
@@ -69,7 +69,7 @@ def logs(instance_id: str, state: Path | None) -> None:
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
-            "use an ID from `kagent-apply list`, and the server's `--state`; only local processes have logs",
+            "check the ID, and pass the same `--state` as to `serve`; only the local backend keeps logs",
         )
     for path in sorted(paths, key=lambda path: path.stem):
         click.echo(f"==> {path} <==", err=True)

@@ -130,7 +130,7 @@ class ClusterSource:
         for member, status in zip(revision.members, statuses, strict=False):
             if status.get("phase") == "Failed":
                 message = f"ActorTemplate `{revision.agent.namespace}/{member.actor_template}` has failed"
-                raise DriverRejectedError(message, f"check its status, delete it and {_APPLY_HINT}")
+                raise DriverRejectedError(message, f"check its status, then delete it and {_APPLY_HINT}")
         return all(status.get("phase") == "Ready" for status in statuses)
 
     def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:

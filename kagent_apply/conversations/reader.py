@@ -63,7 +63,7 @@ _TOO_LARGE: Final = Failure(
 _CHILD_NEEDS_INPUT: Final = Failure(
     "INPUT_UNAVAILABLE",
     "a Dedicated agent asked for input or approval, but only the top agent can reach the user",
-    "use a Shared binding for this agent",
+    "make this sub-agent Shared",
 )
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
 _STOP_OUTCOMES: Final = {

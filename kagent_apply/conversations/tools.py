@@ -84,7 +84,7 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
     path = request.scope["path"].removeprefix(_PREFIX)
     if _parent_member(caller.instance, path) != caller.path:
         fields = {"instance": caller.instance.id, "member": caller.path}
-        _LOGGER.warning("an agent tried to call a sub-agent that is not bound to it", extra=fields)
+        _LOGGER.warning("an agent tried to call a Dedicated sub-agent that it does not have", extra=fields)
         return PlainTextResponse("the caller has no such Dedicated sub-agent", HTTPStatus.FORBIDDEN)
     if request.method != "POST":
         return Response(status_code=HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "POST"})

@@ -159,7 +159,10 @@ def update(context: StepContext) -> Instance:
     """Suspend each actor and move it to the instance's new revision. The next task starts it again."""
     driver = context.driver
     if not isinstance(driver, ActorUpdater):
-        raise DriverRejectedError("the server cannot update Actors", "use a server with the same backend")
+        raise DriverRejectedError(
+            "this server's backend cannot update Actors",
+            "use a server with the backend that created the instance",
+        )
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
         raise templates_not_ready_error(context.revision.target)
     for member in context.instance.members:
@@ -426,7 +429,7 @@ def _get_actor(context: StepContext, member: Member) -> Actor | None:
     is_foreign = member.uid and isinstance(driver, ActorOwner) and not driver.owns(member.uid)
     if is_foreign and context.instance.status.operation is not Operation.DELETE:
         message = "the instance's data is in the state directory of another server"
-        raise DriverRejectedError(message, "use that server, or delete the instance if its directory is lost")
+        raise DriverRejectedError(message, "use that server or, if the data is lost, delete the instance")
     actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
     return None if actor is None else _check_identity(context, member, actor)
 

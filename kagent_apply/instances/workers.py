@@ -102,7 +102,7 @@ class _Group:
                     self.suspend(path)
                 except DriverError as error:
                     details = {"actor": self.actors[path].name.name, "error": error.message}
-                    _LOGGER.warning("cannot suspend an agent to free its worker", extra=details)
+                    _LOGGER.warning("cannot suspend an agent to free its Substrate worker", extra=details)
             raise
 
 

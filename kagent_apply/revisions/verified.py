@@ -60,7 +60,7 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
 def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
     """Convert a lock and its ActorTemplates to a `PreparedRevision`. Skill files are not loaded."""
     if not loaded.manifests:
-        raise InvalidRevisionError(f"the target `{loaded.lock.target}` has no ActorTemplates to run")
+        raise InvalidRevisionError(f"the target `{loaded.lock.target}` produces no ActorTemplates to run")
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
     boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
     skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]

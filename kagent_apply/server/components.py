@@ -348,7 +348,7 @@ def driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> A
     """
     if not settings.embedded and target.partition("/")[0] != settings.target.partition("/")[0]:
         message = f"the revision targets `{target}`, but the server uses `{settings.target}`"
-        raise DriverRejectedError(message, "render it for the server's target, or change `--target`")
+        raise DriverRejectedError(message, "render the agent for the server's target, or change `--target`")
     return driver
 
 

@@ -149,7 +149,7 @@ class _Doctor:
             f"{verb} `{it}{part and '/'}{part}`" for verb, it, part in needed if not api.may(verb, it, part)
         ]
         if denied:
-            raise ConfigError(f"the account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
+            raise ConfigError(f"the Kubernetes account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
         yield Finding("ok", "the account has all permissions")
 
     def check_agents(self) -> Findings:
@@ -197,7 +197,7 @@ class _Doctor:
 
     def check_router(self) -> Findings:
         if (route := components.router_route(self._settings)) is None:
-            raise ConfigError("no message can reach an agent", "set `--substrate-router`")
+            raise ConfigError("messages need Substrate's router to reach agents", "set `--substrate-router`")
         run_on_loop(_connect(route))
         yield Finding("ok", "it accepts connections")
 

@@ -43,7 +43,7 @@ _UNIMPLEMENTED: Final = {
         "UNIMPLEMENTED",
         Reason.CALL_NOT_SERVED,
         f"this {service} method is not supported",
-        "use a client for kagent's API of August 2026",
+        "use a client built for the August 2026 version of kagent's API",
     )
     for service in ("AgentInstanceService", "CheckpointService")
 }

@@ -99,7 +99,7 @@ class Settings(BaseModel):
     root: Annotated[str, AfterValidator(_validate_root)] = _agents(
         "", "PATH", "Serve only the project in this directory of the repository."
     )
-    poll: Seconds = _agents(30.0, "SECONDS", "How often to look for changes; at most 10 with --cluster.")
+    poll: Seconds = _agents(30.0, "SECONDS", "Time between polls for changes; capped at 10 with --cluster.")
 
     state: Path | None = _instances(None, "DIR", "State directory. Default: one under ~/.local/state.")
     store: Store = _instances("", "URL", "sqlite:///PATH or postgresql://…. Default: SQLite in --state.")
@@ -117,7 +117,7 @@ class Settings(BaseModel):
     http_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "A2A over HTTP. Port 0 picks a free port.")
     advertise_grpc: OptionalListen = _listeners("", "HOST:PORT", "gRPC address to put on agent cards.")
     advertise_http: BaseUrl = _listeners("", "URL", "Base URL to put on agent cards.")
-    tools_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "Calls of agents to Dedicated sub-agents.")
+    tools_listen: Listen = _listeners("127.0.0.1:0", "HOST:PORT", "Where agents call Dedicated sub-agents.")
     tools_plaintext: bool = _listeners(False, "", "Serve --tools-listen without TLS.")
     tls_cert: Path | None = _listeners(None, "FILE", "Certificate chain. Reloaded when it changes.")
     tls_key: Path | None = _listeners(None, "FILE", "Private key for --tls-cert.")
@@ -141,7 +141,7 @@ class Settings(BaseModel):
     substrate_router: OptionalListen = _substrate("", "HOST:PORT", "Router that forwards messages to agents.")
     substrate_ca: Path | None = _substrate(None, "FILE", "CA bundle for Substrate and its router.")
     substrate_cert: Path | None = _substrate(None, "FILE", "Client certificate. Reloaded when it changes.")
-    substrate_key: Path | None = _substrate(None, "FILE", "Its private key, if in a separate file.")
+    substrate_key: Path | None = _substrate(None, "FILE", "Private key, if not in --substrate-cert.")
     substrate_token: Path | None = _substrate(None, "FILE", "Bearer token. Reloaded when it changes.")
     substrate_plaintext: bool = _substrate(False, "", "Connect without TLS.")
     substrate_timeout: Annotated[float, Field(ge=1, le=600, allow_inf_nan=False)] = _substrate(
@@ -157,7 +157,7 @@ class Settings(BaseModel):
         (), "NAME,…", "Namespaces that no other service uses, for garbage collection."
     )
     cluster_writes: Literal["all", "status", "nothing"] = _cluster(
-        "all", "WHAT", "Write `nothing`, `status`, or `all`, which adds garbage collection."
+        "all", "WHAT", "What to write: `nothing`, `status`, or `all` (status and garbage collection)."
     )
     cluster_grace: Seconds = _cluster(600.0, "SECONDS", "How long to keep an unused ActorTemplate.")
 
@@ -180,7 +180,7 @@ class Settings(BaseModel):
         None, "N", "Requests per second per caller, in bursts of up to ten times as many."
     )
     max_rpcs_per_caller: Count | None = _limits(None, "N", "Concurrent requests per caller.")
-    max_streams: Count = _limits(4_000, "N", "Requests that follow a task, in total.")
+    max_streams: Count = _limits(4_000, "N", "Concurrent requests that wait for or stream a task.")
     max_checkpoints: Count = _limits(100, "N", "Checkpoints per instance.")
     max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _limits(
         1 << 20, "N", "Size of a request."

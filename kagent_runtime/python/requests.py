@@ -98,7 +98,7 @@ class ModelCaller:
         )
         if response.finish_reason == "length" and not (response.text or response.parts or used.output_tokens):
             # llama.cpp answers like this if the prompt fills the whole window.
-            raise exceptions.ModelHTTPError(413, self.model.model_name, "no room is left for a reply")
+            raise exceptions.ModelHTTPError(413, self.model.model_name, "the prompt fills the context window")
         if response.finish_reason == "error" or (self.stream and response.finish_reason is None):
             raise exceptions.ModelAPIError(self.model.model_name, "its response broke off")
         return response

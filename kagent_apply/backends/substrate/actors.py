@@ -167,7 +167,7 @@ def parse_state(number: int, enum: EnumDescriptor, requested: ActorName, api_nam
 def invalid_response_error(subject: str, api_name: str) -> DriverDeniedError:
     """Build the error for a response that does not match the expected API version."""
     return DriverDeniedError(
-        f"the response for {subject} is not valid for {api_name}",
+        f"the server's response for {subject} is not valid for {api_name}",
         "run a Substrate release that matches the render target",
     )
 
@@ -202,7 +202,7 @@ class ControlDriver:
         while isinstance(reply := call_once(self._transport, call, deadline), StatusError):
             if from_snapshot and reply.code == "DATA_LOSS":
                 raise SnapshotUnusableError(
-                    f"its snapshot is damaged ({sanitize_text(reply.text) or reply.code})"
+                    f"the saved snapshot is damaged ({sanitize_text(reply.text) or reply.code})"
                 )
             if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
                 raise to_driver_error(call.method, call.subject, reply)

@@ -240,7 +240,7 @@ async def _allow_list(context: Context) -> None:
     replies: list[Reply] = [Call(context.require_tool("get_pods").replace("get_pods", "delete_pod"))]
     context.model.script = lambda _: replies.pop() if replies else "Done."
     await context.runtime.send(new_message("Call a tool that you were not offered."))
-    require("delete_pod" not in context.servers["http"].called, "the runtime ran an unselected tool")
+    require("delete_pod" not in context.servers["http"].called, "the runtime ran a tool that the agent lacks")
 
 
 async def _mcp_credentials(context: Context) -> None:

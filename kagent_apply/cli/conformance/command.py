@@ -64,17 +64,17 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
     callback=_split_command,
     help="The command that starts the runtime. Defaults to kagent-runtime.",
 )
-@click.option("--record", type=FILE, help="Compare with this capability record instead of the built-in one.")
-@click.option("--write", type=FILE, help="Write the observed capabilities to this file as a record.")
+@click.option("--record", type=FILE, help="File of expected capabilities. Default: the built-in list.")
+@click.option("--write", type=FILE, help="Save the results to this file as a CapabilityRecord.")
 @click.option(
     "--image",
     "images",
     multiple=True,
     metavar="DIGEST",
     callback=_parse_images,
-    help="An image that the written record applies to. Can be repeated.",
+    help="With --write, an image that the results apply to. Can be repeated.",
 )
-@click.option("--only", multiple=True, metavar="CAPABILITY", help="Check only this. Can be repeated.")
+@click.option("--only", multiple=True, metavar="CAPABILITY", help="A capability to check. Can be repeated.")
 @click.option(
     "--timeout",
     type=click.IntRange(1, 3600),
@@ -130,7 +130,7 @@ def command(
     declared = records.declared_record(adapter, record)
     checks = [check for check in CHECKS if not only or check.capability in only]
     with (
-        handle_errors("kagent-apply", "no capability record was written"),
+        handle_errors("kagent-apply", "no results were saved"),
         Console(stderr=True).status("Starting") as status,
     ):
         results = run_checks(
@@ -153,11 +153,11 @@ def command(
             click.echo("  hint: add your image's digest to `spec.images`, or pass `--image`", err=True)
     if drift := sum(each.drift for each in comparisons):
         print_error(
-            f"{drift} of {len(comparisons)} capabilities differ from the record `{declared.name}`",
+            f"{drift} of {len(comparisons)} capabilities differ from the CapabilityRecord `{declared.name}`",
             "fix the runtime, or save these results with `--write` and pass that file to `--record`",
         )
         raise click.exceptions.Exit(ExitCode.FINDINGS)
-    click.echo(f"✓ the results match the record `{declared.name}`", err=True)
+    click.echo(f"✓ the results match the CapabilityRecord `{declared.name}`", err=True)
 
 
 def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:

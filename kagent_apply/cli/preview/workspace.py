@@ -103,8 +103,8 @@ class Workspace:
 
         revision = prepare_revision(AgentName(*pair.split("/")), self.plan.revision(pair))
         if variants := {member.adapter for member in revision.members} - ENGINES.keys():
-            hint = "attach the template to a Harness of the `kagent`, `python`, `claude` or `codex` variant"
-            raise ConfigError(f"`run` does not support the `{min(variants)}` variant", hint)
+            hint = "use the AgentTemplate with a `kagent`, `python`, `claude` or `codex` Harness"
+            raise ConfigError(f"`run` does not support a `{min(variants)}` Harness", hint)
         content, identity = dict(self.plan.skills(pair)), revision.revision
         root, *others = revision.members
         for name in sorted(

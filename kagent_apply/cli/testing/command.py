@@ -33,7 +33,7 @@ _MAX_ERRORS_IN_A_ROW: Final = 3
 @click.command(cls=Command)
 @click.argument("agents", nargs=-1, metavar="[AGENT]...")
 @path_option
-@click.option("--all", "run_all", is_flag=True, help="Also run the cases that are current and have passed.")
+@click.option("--all", "run_all", is_flag=True, help="Also run cases that have an up-to-date passing result.")
 @click.option(
     "--repeat",
     type=click.IntRange(min=1),
@@ -86,7 +86,7 @@ def command(
     for pair in dict.fromkeys(it.pair for it in cases):
         if (local := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)) is None:
             _exit_on(workspace, workspace.plan.diagnostics)
-            raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove its tests")
+            raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
         workspace.report_warnings(local)
         runners[pair] = AgentRunner(workspace, local, secrets, model, base_url)
     _exit_on(workspace, deduplicate(error for it in cases for error in runners[it.pair].validate(it)))
@@ -131,7 +131,11 @@ def _run_cases(
     outcomes: list[Outcome],
     colored: bool,
 ) -> None:
-    """Run the test cases. Save, print and append each outcome immediately, so that Ctrl-C loses none."""
+    """Run the test cases.
+
+    As each case ends, write its transcript, print its result and add it to `outcomes`, so that Ctrl-C loses
+    no finished case.
+    """
     from rich.console import Console
     from rich.progress import MofNCompleteColumn, Progress
 

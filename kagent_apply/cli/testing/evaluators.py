@@ -116,7 +116,7 @@ def load_evaluator(spec: object) -> AnyEvaluator:
     if name not in _NAMES:
         near = suggest(name, _NAMES)
         hint = f"did you mean `{near}`?" if near else f"use {format_choices(sorted(_NAMES))}"
-        raise ValueError(f"there is no evaluator `{name}` for agents", hint)
+        raise ValueError(f"`{name}` is not a supported evaluator", hint)
     try:
         (evaluator,) = _DATASET.from_dict({"name": "", "cases": [], "evaluators": [spec]}, _OURS).evaluators
     except (ValueError, ExceptionGroup):

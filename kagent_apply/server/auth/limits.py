@@ -51,7 +51,7 @@ class RequestLimiter:
         with self._lock:
             if self._concurrent is not None and self._in_flight[subject] >= self._concurrent:
                 message = "you have too many requests in progress"
-                raise LimitExceededError(message, "retry when one has finished", _RETRY_AFTER_SECONDS)
+                raise LimitExceededError(message, "retry when one of them finishes", _RETRY_AFTER_SECONDS)
             if self._per_second is not None:
                 self._take_token(subject, self._per_second)
             self._in_flight[subject] += 1

@@ -173,7 +173,7 @@ class EventReporter:
             fields |= {"behind": event.behind, "problem": event.example.problem}
             fields |= _pair_fields(event.example.agent)
             _REVISION_LOG.warning(
-                "some agents do not serve their committed revision; showing one", extra=fields
+                "some agents do not serve their committed revision; this entry names one", extra=fields
             )
 
     def on_controller(self, event: ControllerEvent) -> None:

@@ -323,7 +323,7 @@ def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
         family.add_metric([pair.agent.namespace, pair.agent.harness, pair.agent.agent_template], 1)
     yield family
     omitted = GaugeMetricFamily(
-        f"{PREFIX}_agent_problems_left_out", "Agents with a problem that exceed the series limit."
+        f"{PREFIX}_agent_problems_left_out", "Agents with a problem, left out to limit the number of series."
     )
     omitted.add_metric([], max(0, len(pairs) - MAX_PAIR_SERIES))
     yield omitted
