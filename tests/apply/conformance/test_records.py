@@ -28,5 +28,8 @@ def test_every_example_passes_a_strict_check() -> None:
     configs = sorted((REPOSITORY / "examples").rglob("kagent-render.yaml"))
     assert configs
     for config in configs:
-        done = run("check", "--strict", "--offline", ".", cwd=config.parent)
-        assert done.status == 0, f"{config}\n{done.out}{done.err}"
+        done = run("check", "--strict", "--offline", "-o", "json", ".", cwd=config.parent)
+        # The example for a cluster must fail until its user has set an image.
+        expected = ["PlaceholderDigest"] if config.is_relative_to(REPOSITORY / "examples" / "cluster") else []
+        errors = [it["reason"] for it in done.json["diagnostics"] if it["severity"] == "error"]
+        assert (done.status, errors) == (len(expected), expected), f"{config}\n{done.out}{done.err}"
