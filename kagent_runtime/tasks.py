@@ -270,8 +270,8 @@ class Actor:
         Any other running task is canceled. kagent-apply sends one task at a time, so a new task means that it
         has given up on the previous one.
 
-        `previous` is the ID of the last task in kagent-apply's history, or empty if there is none. The user
-        gets a notice if this actor has run a later task.
+        `previous` is the ID of the last task in kagent-apply's history, or empty if there is none. If this
+        actor has run a task after that one, the user is told that turns are missing from the history.
 
         Raises:
             InvalidAnswerError: The task is waiting, and the message does not answer it.

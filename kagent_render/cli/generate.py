@@ -68,7 +68,7 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
 
 
 def _write_stdout(data: bytes) -> None:
-    """Write all of `data` or raise `RenderError`. Given partial output, Argo CD would prune the rest."""
+    """Write all of `data` or raise `RenderError`. Argo CD would prune any object that was left out."""
     if sys.stdout is None:  # The descriptor was closed at startup.
         raise RenderError("stdout is closed", "redirect stdout to a file or a pipe")
     try:

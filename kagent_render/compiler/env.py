@@ -32,6 +32,13 @@ class Provenance:
             return "run the sub-agent as a separate Agent"
         return "set `isolation: Dedicated` on the sub-agent's binding"
 
+    @property
+    def sharing_hint(self) -> str:
+        """A hint on how to make a Dedicated sub-agent Shared, worded for this document's API version."""
+        if self.document.ref.api_version == KAGENT_V1:
+            return "remove the sub-agent from its parent's annotation `render.kagent.dev/dedicated`"
+        return "set `isolation: Shared` on the sub-agent's binding"
+
 
 @value_class
 class EnvVar:

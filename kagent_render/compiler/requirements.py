@@ -30,7 +30,7 @@ _ISOLATE = "{isolation_hint}"
 _HINTS: Mapping[str, str] = {
     "nativeAgentTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
     "maxNativeAgentDepth": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
-    "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
+    "dedicatedAgentTools": f"{{sharing_hint}}, or {_USE_OTHER_HARNESS}",
     "mcpInjection": _USE_OTHER_HARNESS,
     "inputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
     "outputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
@@ -251,4 +251,4 @@ def _format_requirements(needs: list[Requirement]) -> str:
 def capability_hint(capability: str, origin: Provenance) -> str:
     """Suggest how to avoid a capability that the runtime lacks."""
     hint = _HINTS.get(capability, f"{_USE_OTHER_HARNESS}, or remove the field")
-    return hint.format(isolation_hint=origin.isolation_hint)
+    return hint.format(isolation_hint=origin.isolation_hint, sharing_hint=origin.sharing_hint)

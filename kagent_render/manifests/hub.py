@@ -408,7 +408,7 @@ class McpServer(ManifestObject):
     """Connection settings from a RemoteMCPServer or MCPServer.
 
     Timeouts are in seconds. `terminate_on_close` is None for SSE. For a local run, each kagent 0.x agent gets
-    its own copy of its servers. The copy sets `copy_of` to the original's namespace and name.
+    its own copy of this object. The copy sets `copy_of` to the original's namespace and name.
     """
 
     url: str

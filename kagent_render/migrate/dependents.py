@@ -217,7 +217,7 @@ class UnbuiltUsers:
         )
         return Diagnostic(
             Reason.MIGRATION_INCOMPLETE if is_excluded else Reason.MIGRATION_BLOCKED,
-            f"the migration changes `{file}` and may break `{label}`, which no migrated project builds",
+            f"the migration changes `{file}` and may break `{label}`, which uses it but is not migrated",
             severity=Severity.WARNING if is_excluded else Severity.ERROR,
             hint="update its patches for kagent 1.0, and check what it builds" if is_excluded else hint,
             source=self._finder.position(user),

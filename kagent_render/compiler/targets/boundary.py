@@ -198,5 +198,5 @@ def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
                 Reason.CAPABILITY_UNSUPPORTED,
                 (*tool.provenance.field, "requireApproval"),
                 f"the Dedicated agent `{bundle.path}` cannot ask the user for approval",
-                hint=f"set `isolation: Shared` on binding `{bundle.path}`",
+                hint=tool.provenance.sharing_hint,
             )
