@@ -82,11 +82,15 @@ def gateway(directory: Path, size: Size) -> Iterator[Result]:
         idle, peak = server.memory(), 0
         for streams, rate in ((few, 20), (many, 2)):
             load, name = (streams, rate, rate * seconds), f"CPU per event, {streams:,} streams at {rate}/s"
-            pairs = [(measure(server, *load), measure(proxy, *load)) for _ in range(size.rounds)]
+            pairs, sdk_pairs = [], []
+            for _ in range(size.rounds):
+                ours = measure(server, *load)
+                pairs.append((ours, measure(proxy, *load)))
+                if streams == few:
+                    sdk_pairs.append((ours, measure(sdk, streams, rate, _SDK_EVENTS)))
             yield _compare(name, pairs, PROXY_BUDGET, "a pass-through proxy")
-            if streams == few:
-                pair = pairs[-1][0], measure(sdk, streams, rate, _SDK_EVENTS)
-                yield _compare(name, [pair], SDK_BUDGET, "a2a-sdk's handler and store")
+            if sdk_pairs:
+                yield _compare(name, sdk_pairs, SDK_BUDGET, "a2a-sdk's handler and store")
             peak = max(cost.memory for cost, _ in pairs)
         yield Result(f"memory per stream, {many:,} streams", (peak - idle) / many / STREAM_BYTES, 1, "150 KB")
 
