@@ -15,9 +15,10 @@ from tests.support import find_program, skip_or_fail
 
 def venv_install(source: Path, name: str) -> Path:
     """Install the `requirements.lock` in `source` and return the interpreter. `name` is used in errors."""
-    lock, version = source / "requirements.lock", f"{sys.version_info.major}.{sys.version_info.minor}"
-    digest = hashlib.sha256(lock.read_bytes()).hexdigest()[:16]
-    target = Path(tempfile.gettempdir()) / f"kagent-{source.name}-{version}-{digest}"
+    lock = source / "requirements.lock"
+    # An environment links to its interpreter, which may belong to another checkout that was since deleted.
+    digest = hashlib.sha256(lock.read_bytes() + os.fsencode(sys.executable)).hexdigest()[:16]
+    target = Path(tempfile.gettempdir()) / f"kagent-{source.name}-{digest}"
     if not target.exists():
         _install(lock, target, name)
     return target / "bin" / "python"

@@ -58,7 +58,9 @@ def scenario(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Scenari
     served = revision(target=harness.target)
     harness.driver.prepare(served, TIMEOUT)
     with closing(open_store(f"sqlite:///{tmp_path}/store")) as store:
-        operations = Operations(store, Mock(serving=lambda _: served), lambda _: harness.driver)
+        operations = Operations(
+            store, Mock(serving=lambda _: served, pairs=lambda _: []), lambda _: harness.driver
+        )
         checkpoints = Checkpoints(operations, CheckpointStore(store.database, 10))
         source = operations.create("alice", CreateRequest(served.agent, "create"), TIMEOUT)
         harness.control.take_calls()
@@ -146,7 +148,7 @@ def _update(scenario: Scenario, instance: InstanceName, **spec: Any) -> Instance
     document = {**DOCUMENT, "metadata": {"atespace": "team", "name": "new"}, **spec}
     new = replace(revision(member(document, actor_template="new")), revision=f"sha256:{'2' * 64}")
     scenario.operations.executor.drivers(new.target).prepare(new, TIMEOUT)
-    with patch.object(scenario.operations, "_revisions", Mock(serving=lambda _: new)):
+    with patch.object(scenario.operations, "_revisions", Mock(serving=lambda _: new, pairs=lambda _: [])):
         return scenario.operations.update("alice", instance, TIMEOUT)
 
 
