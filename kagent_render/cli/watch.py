@@ -49,12 +49,22 @@ def command(options: CliOptions, keep_going: bool) -> None:
     If an edit is invalid, the error is printed and the output is left unchanged. Press Ctrl-C to stop.
     """
     options = dataclasses.replace(options, path=options.path.resolve())
-    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    received: list[int] = []
+
+    def interrupt(number: int, _frame: object) -> NoReturn:
+        received.append(number)
+        raise KeyboardInterrupt
+
+    previous = {it: signal.signal(it, interrupt) for it in (signal.SIGINT, signal.SIGTERM)}
     try:
         with suppress(KeyboardInterrupt):
             _watch_forever(_WatchSession(options, keep_going=keep_going))
+    except Exception:
+        if not received:  # Libraries such as pydantic wrap a KeyboardInterrupt in their own error.
+            raise
     finally:
-        signal.signal(signal.SIGTERM, previous)
+        for number, handler in previous.items():
+            signal.signal(number, handler)
 
 
 def _watch_forever(session: _WatchSession) -> NoReturn:

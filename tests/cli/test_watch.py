@@ -232,6 +232,19 @@ def test_signal_exits_silently(directory: Path, start: Start, number: signal.Sig
     assert watch.process.stdout.read() == ""
 
 
+def test_interrupt_that_a_library_wraps_is_not_a_bug(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def render(*_: object, **__: object) -> None:
+        try:
+            signal.raise_signal(signal.SIGTERM)
+        except KeyboardInterrupt:
+            raise ValueError from None
+
+    monkeypatch.setattr("kagent_render.cli.watch.render_roots", render)
+    assert run("watch", "--offline", cwd=directory).status == 0
+
+
 def test_signal_during_run_leaves_no_partial_file(directory: Path, start: Start) -> None:
     watch = start(directory)
     for delay in (0.15, 0.2, 0.25, 0.3):
