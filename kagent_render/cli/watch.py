@@ -58,7 +58,7 @@ def command(options: CliOptions, keep_going: bool) -> None:
     previous = {it: signal.signal(it, interrupt) for it in (signal.SIGINT, signal.SIGTERM)}
     try:
         with suppress(KeyboardInterrupt):
-            _watch_forever(_WatchSession(options, keep_going=keep_going))
+            _watch_until_signal(_WatchSession(options, keep_going=keep_going), received)
     except Exception:
         if not received:  # Libraries such as pydantic wrap a KeyboardInterrupt in their own error.
             raise
@@ -67,14 +67,14 @@ def command(options: CliOptions, keep_going: bool) -> None:
             signal.signal(number, handler)
 
 
-def _watch_forever(session: _WatchSession) -> NoReturn:
+def _watch_until_signal(session: _WatchSession, received: Sequence[int]) -> None:
     # Start watching before the first run, so that edits made during it are not missed.
     watched = session.directories()
     batches = _watch(watched, session.is_relevant)
     changed = next(batches)
     session.run(frozenset())
     is_announced = False
-    while True:
+    while not received:  # Python discards a KeyboardInterrupt that is raised in a finalizer.
         if (current := session.directories()) != watched:
             previous, batches = batches, _watch(current, session.is_relevant)
             replaced = {str(path) for path, inode in watched.items() if current.get(path, inode) != inode}
