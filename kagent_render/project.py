@@ -138,12 +138,12 @@ class Project:
     ) -> Plan:
         """Return a plan for running the agents on this machine, as `kagent-apply run` does.
 
-        On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
-        are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces loopback addresses in the
-        URLs of models and MCP servers. The plan cannot be written.
+        If the target is `kagent/v1`, kagent-runtime replaces kagent's own runtimes, and agents that
+        kagent-runtime cannot run are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces
+        loopback addresses in the URLs of models and MCP servers. The plan cannot be written.
 
-        `skills` maps the names of skills to directories that replace them. Any other skill that is pinned to
-        this repository is read from the working tree, unless `pinned` is set.
+        `skills` maps a skill's name to a local directory to use instead of its source. Any other skill that
+        is pinned to this repository is read from the working tree, unless `pinned` is set.
         """
         config = self._root.config
         if config is None:
@@ -181,8 +181,8 @@ class Project:
 def open_projects(source: RunOptions) -> list[Project]:
     """Open the projects that contain or lie below a command's PATH argument.
 
-    If there are none, return one placeholder project. Checking or planning the placeholder produces a
-    `ConfigInvalid` diagnostic, which the command can print in any format, such as JSON.
+    If there are none, return one placeholder project. Its `check` and `plan` methods report the missing
+    configuration as a `ConfigInvalid` diagnostic, so the command can print the error in any output format.
     """
     return [Project(root, source) for root in open_roots(source, nested=True)]
 
@@ -276,7 +276,7 @@ class Plan:
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
     def skills(self, pair: str) -> Mapping[str, MemoryFiles]:
-        """Return the files of an agent's skills and pinned tools by digest, as `load_skills` does."""
+        """Return an agent's skill files and reviewed MCP tool definitions, keyed by content digest."""
         from kagent_render.pipeline.skills import load_skills
 
         root, run = self._report.root, self._report.run
@@ -293,7 +293,7 @@ class Plan:
         return list(list_servers(self._report.run.preparation)) if self._report.run else []
 
     def watched_files(self) -> list[Path]:
-        """List the files that can affect the output: those of the project, its builds and its skills."""
+        """List the files that can affect the output: project files, kustomize or Helm inputs, and skills."""
         root, run = self._report.root, self._report.run
         paths = [*root.files.files(without=(root.config.output,) if root.config else ()).paths]
         paths += root.files.files(".kagent", without=(".kagent/artifacts",)).paths

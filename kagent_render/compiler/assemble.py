@@ -50,7 +50,7 @@ def assemble_bundle(
 ) -> Bundle:
     """Combine the settings of all agents in one sandbox, whose top agent is `head`.
 
-    `resolved` is keyed by template `key`. `binding` is the field that binds `head` as a Dedicated agent, or
+    `resolved` is keyed by `AgentTemplate.key`. `binding` is the parent's `spec.tools` entry for `head`, or
     None if `head` is not a sub-agent. `runtime` is the name of the runtime in the Harness's image.
     """
     agent = _configure_agent(head, resolved, binding)
@@ -164,9 +164,9 @@ def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
 def order_environment(
     adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
 ) -> tuple[EnvVar, ...]:
-    """Merge the environment variables for models and MCP servers, the Harness's, and the renderer's own.
+    """Merge a container's variables: those for models and MCP servers, the Harness's, then the renderer's.
 
-    If a name is repeated, the later of these three sources supplies the value.
+    If several of these three groups set the same name, the last group's value wins.
     """
     return deduplicate((*adapter, *harness, *fixed))
 
@@ -180,9 +180,9 @@ def check_harness_env(
 ) -> Iterator[Diagnostic]:
     """Report entries in a Harness's `spec.env` that would override generated configuration.
 
-    `adapter_env` holds the variables generated for models and MCP servers. `reserved` maps each name that the
-    target forbids a Harness to set to the explanation to show. `generated` names the variables that the
-    renderer sets for every runtime.
+    `adapter_env` holds the variables generated for models and MCP servers. `reserved` has the names that the
+    deployment target forbids, each with an explanation for the error. `generated` names the variables that
+    the renderer sets for every runtime.
     """
     provided = {variable.name for variable in adapter_env}
     for variable in harness:
@@ -217,8 +217,8 @@ def check_harness_env(
 def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
     """Report environment variables for which two agents in one runtime need different values.
 
-    `overridden` names the variables that the Harness sets. They are skipped, because the Harness's value
-    replaces those of both agents.
+    `overridden` names the variables that the Harness sets. These cannot conflict, because both agents get the
+    Harness's value.
     """
     first: dict[str, EnvVar] = {}
     for model in models:

@@ -50,7 +50,7 @@ class ResolvedSkill:
 
 @value_class
 class McpTool:
-    """The tools that one binding selects from an MCP server. Empty `tools` means all of them."""
+    """The tools that an agent may use from one MCP server. Empty `tools` means all of them."""
 
     server: ResolvedServer
     tools: tuple[str, ...]
@@ -69,7 +69,7 @@ class OutputSchema:
 
 @value_class
 class HarnessModel:
-    """A model that a Harness uses itself. `purpose` is `memory` or `compaction`."""
+    """A model that a Harness uses for `purpose`: long-term `memory` or conversation `compaction`."""
 
     purpose: str
     provider: Provider
@@ -98,8 +98,8 @@ class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
     For the top agent, `name`, `description` and `provenance` come from the template. For a sub-agent, they
-    come from its binding. `optional_provider` is None on a `byo` Harness, or if only the name of the
-    ModelConfig is known.
+    come from its entry in the parent's `spec.tools`. `optional_provider` is None on a `byo` Harness, or if
+    only the name of the ModelConfig is known.
     """
 
     path: str
@@ -126,7 +126,7 @@ class AgentConfiguration:
         return Provenance(self.template.document, ("spec", "modelConfig", "name"))
 
     def members(self) -> tuple[AgentConfiguration, ...]:
-        """Return this agent followed by its Shared agents, in binding order."""
+        """Return this agent, then its Shared sub-agents in the order of `spec.tools`."""
         return (self, *(member for child in self.children for member in child.members()))
 
 
@@ -170,7 +170,7 @@ class Bundle:
         return () if self.on_kagent_runtime else member.skills
 
     def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
-        """Yield the providers' public API addresses. kagent allows these even if `baseUrl` is set."""
+        """Yield the model providers' public API addresses, which kagent allows even if `baseUrl` is set."""
         if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
             yield from (
                 (provider.public_origin, provider) for provider in self.providers if provider.public_origin

@@ -1,8 +1,8 @@
 """Work out which Secrets Substrate's egress gateway must add to which request headers.
 
-The container receives placeholders instead of Secret values. The egress gateway chooses the real value by
-header name and host alone, so a sandbox cannot send two different values in the same header to one host. See
-`docs/design/decisions.md`.
+The container receives placeholders instead of Secret values. The egress gateway, a proxy for outgoing
+requests, chooses the real value by header name and host alone. A sandbox therefore cannot send two different
+Secrets in the same header to one host. See `docs/design/decisions.md`.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain
 Environment = Mapping[str, EnvVar]
 BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
 Scope = Callable[[Destination], str]
-"""Returns the `host` or `host:port` to which a server's credentials are sent. See `credential_scope`."""
+"""A function that returns the `host` or `host:port` that a server's credentials apply to."""
 
 MAX_HEADERS: Final = 16
 """The maximum number of headers that one Substrate egress rule can replace."""
@@ -69,7 +69,7 @@ _SIGNING_PROVIDERS = {
     "Bedrock": ("signs each request with its keys", _TOKEN_IN_SECRET),
     "SAPAICore": ("exchanges its keys for a token", _OTHER_PROVIDER),
 }
-"""Providers whose clients need the real key, with an explanation and a hint."""
+"""Model providers whose clients cannot work with a placeholder key, each with an explanation and a hint."""
 _METADATA_PROVIDERS = {
     "GeminiVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
     "AnthropicVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
@@ -80,10 +80,10 @@ _METADATA_PROVIDERS = {
 
 @value_class
 class SecretHeader:
-    """A request header whose value comes from a Secret or is a token that identifies the actor.
+    """A request header whose value is a Secret, or a token that Substrate issues to identify the sandbox.
 
-    The runtime sends a placeholder from the environment variable `variable`, and the egress gateway
-    replaces it with the real value. `variable` is empty for actor tokens and for EgressPolicies.
+    The runtime sends a placeholder from the environment variable `variable`, and the egress gateway replaces
+    it with the real value. `variable` is empty for a Substrate token or an EgressPolicy's Secret.
     """
 
     destination: Destination
@@ -134,10 +134,10 @@ def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
 
 
 def credential_scope(bundle: Bundle) -> Scope:
-    """Return a function that maps a server to the `host` or `host:port` name that its credentials apply to.
+    """Return a function that gives the scope of a server's credentials: its `host` or its `host:port`.
 
-    kagent 1.0 keeps the credentials of each port apart, so the name is `host:port`, or `host` for port 443.
-    In earlier API versions, all ports of a host share their credentials, and the name is `host`.
+    In kagent 1.0, each port has separate credentials, so the scope is `host:port`, or `host` for port 443. In
+    earlier API versions, all ports of a host share their credentials, so the scope is `host`.
     """
     return _host_and_port if bundle.harness.is_v1 else _host_only
 
@@ -159,8 +159,8 @@ def bind_credentials(
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
     """Work out which Secrets the egress gateway must add to a sandbox's requests.
 
-    Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's
-    final environment. A Secret is skipped if the Harness overrides its variable with a literal value.
+    Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's final
+    environment. A Secret is skipped if the Harness sets the Secret's environment variable to a literal value.
     """
     scope = credential_scope(bundle)
     env_by_name = {variable.name: variable for variable in env}
@@ -329,7 +329,7 @@ def _describe_secret(use: SecretHeader) -> str:
 def _check_literals(
     bound: BoundHeaders, literals: Iterable[LiteralHeader], scope: Scope
 ) -> Iterator[Diagnostic]:
-    """Report literal headers and forwarded API keys that the egress gateway would overwrite."""
+    """Report headers in which the egress gateway would replace a literal or forwarded value with a Secret."""
     any_of_host = {host: bound[host, header] for host, header in sorted(bound, reverse=True)}
     for literal in literals:
         host, header = scope(literal.destination), literal.header
@@ -375,7 +375,7 @@ def _mixed_scheme_error(field: Provenance, host: str, header: str, bound_by: Pro
 def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> Iterator[Diagnostic]:
     """Report Secrets that the egress gateway would inject into requests to the host of `tools.url`.
 
-    That host serves calls to Dedicated agents, which must carry the runtime's own token.
+    Calls to Dedicated sub-agents go to that host, and a Secret could overwrite their authentication token.
     """
     origin = url_origin(policy.tools_url) if bundle.dedicated else None
     tools = credential_scope(bundle)(parse_destination(origin)) if origin is not None else None

@@ -34,8 +34,8 @@ _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|
 class EgressUse:
     """A host that a sandbox connects to, and the manifest fields that cause the connection.
 
-    `field` is the setting that needs the connection, and `host_field` is the one that contains the host
-    name. Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
+    `field` is the setting that needs the connection. `host_field` is the setting that contains the host name.
+    Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
     """
 
     destination: Destination
@@ -56,7 +56,7 @@ def describe_object(origin: Provenance) -> str:
 def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
     """Yield each host that a sandbox connects to, once per manifest field that needs it.
 
-    Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
+    Hosts from `kagent-render.yaml` are included only if the caller passes that file's settings as `policy`.
     """
     if policy is not None and bundle.calls_controller:
         for url in policy.controller_urls:
@@ -155,8 +155,8 @@ def config_schemes_problem(policy: Policy) -> str | None:
     if tools.scheme == "http" or tools.host != policy.controller_host or tools.port not in ports:
         return None
     return (
-        f"this URL uses `https` on controller port {tools.port}, which is also called over `http`; an egress"
-        " policy allows one scheme per port"
+        f"this URL uses `https` on controller port {tools.port}, but agents also call it over `http`;"
+        " an egress policy allows one scheme per port"
     )
 
 
@@ -171,17 +171,17 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
 
 
 def check_full_names(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
-    """Warn about each host that a sandbox contacts whose name looks like the short name of a Service."""
+    """Warn if a sandbox contacts a Service by a short name, which Substrate cannot resolve."""
     for use in egress_uses(bundle, adapter):
         if use.host_field is not None:
             yield from check_full_name(use.destination, use.host_field)
 
 
 def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:
-    """Warn about a host that looks like the short name of a Service, which an actor cannot resolve.
+    """Warn about a host that looks like the short name of a Service, which Substrate cannot resolve.
 
-    `SERVICE.NAMESPACE` has the same form as a public domain, so such a host gets no warning if its port is
-    443 or if it ends in a common top-level domain.
+    A short name such as `tools.prod` looks just like a public domain. To avoid false warnings, a host is
+    skipped if its port is 443 or if it ends in a common top-level domain.
     """
     host = destination.host
     if host.endswith(".svc"):

@@ -59,10 +59,7 @@ class EnvVar:
 
 
 def deduplicate(variables: Iterable[EnvVar]) -> tuple[EnvVar, ...]:
-    """Merge environment variables of the same name, keeping the first position and the last value.
-
-    The kagent controller does the same.
-    """
+    """Merge variables of the same name, keeping the first position and the last value, as kagent does."""
     kept: dict[str, EnvVar] = {}
     for variable in variables:
         kept[variable.name] = variable

@@ -19,7 +19,7 @@ from kagent_render.manifests.toolpins import ToolPin
 class ResolvedServer:
     """An MCP server with resolved headers.
 
-    `used` lists the ConfigMap keys that were read. `pin` has the pinned tools that one binding selects.
+    `used` lists the ConfigMap keys that were read. `pin` has the reviewed definitions of the agent's tools.
     """
 
     server: McpServer

@@ -20,7 +20,7 @@ _LOCAL_URL: Final = re.compile(r"https?://localhost(?![\w.-])", re.IGNORECASE)
 
 
 def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
-    """Report an invalid `DEDICATED_ANNOTATION`, and warn about likely mistakes in prompts and addresses."""
+    """Report a bad `render.kagent.dev/dedicated` annotation, and likely mistakes in prompts and URLs."""
     for template in list_templates(inventory):
         if template.is_v1:
             names = [tool.name for tool in template.tools if isinstance(tool, AgentBinding)]
@@ -30,7 +30,7 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
             yield template.document.diagnostic(
                 Reason.FIELD_IGNORED,
                 ("spec", "systemPrompt"),
-                "the model gets `{{ ... }}` as it is written, because the prompt is not a template",
+                "`{{ ... }}` is sent to the model unexpanded, because `promptTemplate` is not set",
                 hint="add `promptTemplate: {}` to expand it",
                 severity=Severity.WARNING,
             )
@@ -60,5 +60,5 @@ def _check_dedicated(
         yield owner.document.diagnostic(Reason.CAPABILITY_UNSUPPORTED, field, message, hint=hint)
     elif unknown := [name for name in names if name not in bindings]:
         message = f"{owner.title} has no `subAgent` named `{unknown[0]}`"
-        hint = "list the `name` of each sub-agent, separated by commas, on the object that binds them"
+        hint = "put the annotation on the parent, and list its `subAgent` names separated by commas"
         yield owner.document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)

@@ -48,7 +48,7 @@ def append_to_host(url: str, suffix: str) -> str:
 
 
 def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> str:
-    """Return the source's endpoint, falling back to `endpoint` and then to the regional AWS endpoint."""
+    """Return the URL of an S3 source's server: its own setting, or else `endpoint`, or else AWS's URL."""
     regional = f"https://s3.{source.region or region or DEFAULT_S3_REGION}.amazonaws.com"
     return source.endpoint or endpoint or regional
 

@@ -102,7 +102,7 @@ def read_output_schema(
 def walk_schemas(schema: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
     """Yield a schema and all schemas nested in it, each with its path.
 
-    The caller must stop iterating when it receives an invalid schema, because descending into it may raise.
+    The caller must stop at the first invalid schema, because looking inside that schema may raise an error.
     """
     yield path, schema
     for keyword in ("properties", "$defs"):
@@ -116,7 +116,7 @@ def walk_schemas(schema: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath,
 
 
 def _find_problems(root: Any, *, strict: bool) -> Iterator[_Problem]:
-    """Yield a schema's problems. The caller must stop at the first, as each check relies on earlier ones."""
+    """Yield a schema's problems. Read only the first, as later checks assume that earlier ones passed."""
     if not isinstance(root, dict) or root.get("type") != "object":
         yield ("type",), "the answer must be a JSON object", "set `type: object` at the top of the schema"
     if len(canonical_json(root)) > _MAX_BYTES:

@@ -1,6 +1,6 @@
 """Reject user-written text that a runtime would replace with the value of an environment variable.
 
-kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and the syntax has no escape.
+kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and it cannot be escaped.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ _MARKER: Final = "__KAGENT_ENV["
 def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
     """Report user-written `__KAGENT_ENV[...]__` text, which could expose an environment variable.
 
-    The adapter itself writes one such placeholder for each header that uses a Secret. If the
-    generated configuration contains more than that, the rest came from the user. Checking the generated
-    text also catches a placeholder that a prompt template builds from pieces.
+    kagent-render itself writes one such placeholder for each header that uses a Secret, so any additional
+    ones came from the user. The count is taken from the generated configuration, because a prompt template
+    could build a placeholder from pieces.
     """
     found = sum(str(document.value).count(_MARKER) for document in output.documents)
     if found > _count_secret_headers(agent):
@@ -42,7 +42,7 @@ def _count_secret_headers(agent: AgentConfiguration) -> int:
 
 
 def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
-    """Yield the source fields whose resolved or literal text contains a placeholder."""
+    """Yield the manifest fields whose text contains `__KAGENT_ENV[`, directly or through a reference."""
     for member in agent.members():
         yield from (source for text, source in agent_strings(member) if _MARKER in text)
         servers = (tool.server.server for tool in member.tools if isinstance(tool, McpTool))

@@ -29,7 +29,7 @@ class Policy:
     omit_snapshot_location: bool = False
     stock_runtimes: bool = False
     service_suffix: str = ""
-    """The text to append to `SERVICE.NAMESPACE` so that an actor can resolve the name."""
+    """The DNS suffix that turns `SERVICE.NAMESPACE` into a full name, which a sandbox can resolve."""
 
     @property
     def controller_host(self) -> str:

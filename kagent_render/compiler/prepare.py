@@ -1,8 +1,8 @@
 """Compile the agents and PlatformAgents that parsed manifests define. The caller supplies all I/O.
 
-`prepare` validates the documents (`manifests`), matches templates with Harnesses (`tree`), resolves their
-references (`resolve`) and builds an ActorTemplate for each sandbox (`targets`). PlatformAgents and their
-plugins are compiled separately (`agentplugin`).
+`prepare` validates the documents, matches templates with Harnesses, resolves their references and builds an
+ActorTemplate for each sandbox. These steps are in `manifests`, `tree`, `resolve` and `targets`.
+PlatformAgents and their plugins are compiled separately, in `agentplugin`.
 """
 
 from __future__ import annotations
@@ -166,9 +166,9 @@ def prepare(
         records: The features that each runtime supports, to check the agents against.
         fetch: Returns the content of artifacts.
         resolve: Resolves the image references of plugins.
-        pins: The tool pins of the project.
+        pins: The reviewed tool definitions of the project's MCP servers.
         find_service: Looks up a Service that a kagent 0.x agent uses.
-        adapt: For a preview, changes the validated objects before they are compiled.
+        adapt: Changes the validated objects before they are compiled, to prepare a local run.
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
@@ -256,9 +256,9 @@ def _prepare_agents(
 ) -> tuple[PlatformAgents, list[Diagnostic]]:
     """Compile the PlatformAgents and their AgentPlugins.
 
-    Return the compiled agents and a filtered copy of `diagnostics`. Diagnostics about an AgentPlugin
-    that passed schema validation are removed from that copy and attached to the compiled agents, so that
-    they are reported without preventing the project's output from being written.
+    Return the compiled agents and the remaining `diagnostics`. If an AgentPlugin passed schema validation,
+    its diagnostics move from that list to the compiled agents. There they are still reported, but do not stop
+    the project's output from being written.
     """
     if not has_platform_agents(inventory):
         return PlatformAgents(), list(diagnostics)
@@ -323,7 +323,7 @@ def _mark_blocked(
 ) -> Iterator[PairGraph]:
     """Yield each agent's tree of sub-agents, marked `blocked` if it depends on an object with an error.
 
-    Blocked agents are not compiled. `block_all` blocks every agent, and is set when a file listed in
+    Blocked agents are not compiled. The caller sets `block_all` to block every agent if a file in
     `spec.capabilities` could not be loaded.
     """
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
@@ -444,7 +444,7 @@ def _compile_boundaries(
     record: CapabilityRecord,
     context: CompileContext,
 ) -> tuple[Boundaries, list[Diagnostic]]:
-    """Configure each sandbox's runtime. Every input used here must be part of the `CompileCache` key."""
+    """Configure each sandbox's runtime. Any input read here must also be part of the `CompileCache` key."""
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
     image = effective_image(harness, policy)

@@ -19,7 +19,7 @@ _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 """A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
 
 _LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
-"""Matches the scheme and host of a loopback URL. HTTPS is excluded, as a new host could fail verification."""
+"""Matches the start of a loopback URL, unless it uses HTTPS, where changing the host could break TLS."""
 _URL_FIELDS: Final = fields_in_category("url")
 
 
@@ -65,7 +65,7 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
 
 
 def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
-    """Switch Harnesses to kagent-runtime. Return the updated objects and a warning per omitted feature."""
+    """Switch Harnesses to kagent-runtime. Return the new objects and a warning for each feature it lacks."""
     harnesses, warnings = dict(inventory.harnesses), []
     for key, harness in inventory.harnesses.items():
         if harness.variant is Variant.BYO:
@@ -76,7 +76,7 @@ def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagno
                 harness.document.diagnostic(
                     Reason.CAPABILITY_UNSUPPORTED,
                     ("spec", "kagent", "memory"),
-                    "kagent-runtime does not support memory, so local runs go without it",
+                    "kagent-runtime does not support memory, so memory is disabled in local runs",
                     hint="to try memory, deploy the agent to a cluster with kagent",
                     severity=Severity.WARNING,
                 )

@@ -57,7 +57,7 @@ def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Pro
 
 
 def tool_names(template: AgentTemplate) -> tuple[str, ...]:
-    """Return the selected MCP tools in declaration order, for `.ToolNames` in a prompt template."""
+    """Return the names of a template's MCP tools in manifest order, which a prompt reads as `.ToolNames`."""
     bindings = (tool for tool in template.tools if isinstance(tool, McpBinding))
     return tuple(name for binding in bindings for name in binding.tools)
 
@@ -149,7 +149,7 @@ def _duplicate_source_error(
     return template.document.diagnostic(
         Reason.DUPLICATE_PROMPT_SOURCE,
         (*_SOURCES, index, "alias" if source.alias else "name"),
-        f"duplicate identifier/key across sources: an earlier source already has {paths}",
+        f"an earlier entry in `dataSources` already provides {paths}",
         hint="set a unique `alias` on this source",
     )
 

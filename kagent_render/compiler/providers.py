@@ -29,7 +29,7 @@ class Provider:
     """A resolved ModelConfig.
 
     Attributes:
-        secret_keys: The Secret name and key names that determined the type of Bedrock credential, if any.
+        secret_keys: For Bedrock, the name of the credential Secret and the keys that are read from it.
         endpoint_key: The ConfigMap key that supplied the endpoint, if any.
     """
 
@@ -49,8 +49,8 @@ class Provider:
     def public_origin(self) -> str | None:
         """The `scheme://host:port` of the provider's public API.
 
-        kagent's controller allows egress to this address in addition to the model's configured endpoint.
-        The value is None for providers that get no such additional address.
+        kagent's controller allows egress to this address in addition to the model's configured endpoint. The
+        value is None if the controller adds no address for this provider.
         """
         if uses_ollama_cloud(self.model):
             return url_origin(_OLLAMA_CLOUD)
@@ -60,7 +60,7 @@ class Provider:
 
     @property
     def model_name(self) -> tuple[str, FieldPath]:
-        """The model name for API requests, and the field that sets it. On Azure, it names a deployment."""
+        """The model name to send to the API (on Azure, a deployment name), and the field that sets it."""
         if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
             return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
         return self.model.model, ("spec", "model")
@@ -75,8 +75,8 @@ def provider_block(model: ModelConfig) -> Mapping[str, Any]:
 def uses_ollama_cloud(model: ModelConfig) -> bool:
     """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
 
-    kagent also checks the model's name against a catalog that changes between releases. This function
-    ignores the name, so that a lock never omits the host.
+    kagent decides this partly from a list of model names that changes between releases. This function assumes
+    that any model may be on that list, so that a lock never omits the cloud host.
     """
     if model.provider != "Ollama" or not model.is_v1:
         return False

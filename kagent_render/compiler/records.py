@@ -52,7 +52,7 @@ def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[Capabi
 
 
 class _RecordLoader:
-    """Loads lists of runtime features, rejecting any that repeat another list's name or runtime image."""
+    """Loads lists of runtime features. No two lists may have the same name or cover the same image."""
 
     def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
         self.known = {record.name: record for record in built_in}
@@ -176,7 +176,7 @@ def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Dia
 def _unreadable_directory_error(error: ReadError) -> Diagnostic:
     """Build the error for an unreadable directory that `spec.capabilities` may match.
 
-    If the directory were skipped, an image might wrongly be assumed to support the default features.
+    Skipping the directory could miss an image's list of features, and the default list would be used.
     """
     return Diagnostic(
         Reason.CONFIG_INVALID,

@@ -109,7 +109,7 @@ def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
 
 
 def _identity_requirements(remote: ModelConfig | McpServer) -> Iterator[Requirement]:
-    """Yield the features needed to call a model or MCP server as the user or as the actor."""
+    """Yield the runtime features needed to authenticate with the user's token or a token from Substrate."""
     for name in ("tokenPassthrough", "actorJwt"):
         if remote.spec.get(name):
             yield Requirement(name, Provenance(remote.document, ("spec", name)))
@@ -137,7 +137,7 @@ def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -
 
 
 def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTool | DedicatedTool]:
-    """Map each (server, tool name) that an agent selects to its binding."""
+    """Map each (server, tool name) that an agent may call to the `spec.tools` entry that selects it."""
     return {
         selected: tool
         for tool in agent.tools
@@ -152,7 +152,7 @@ def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTo
 def _missing_tools(
     selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Container[tuple[object, str]]
 ) -> list[tuple[McpTool | DedicatedTool, list[str]]]:
-    """Return the tool names in `selected` but not in `other`, grouped by binding."""
+    """Return the tool names in `selected` but not in `other`, grouped by their entry in `spec.tools`."""
     missing = {key for key in selected if key not in other and (key[0], _ALL_TOOLS) not in other}
     found: defaultdict[Provenance, list[str]] = defaultdict(list)
     for server_and_name, tool in selected.items():
@@ -178,8 +178,8 @@ def check_requirements(
 ) -> list[Diagnostic]:
     """Report features that a sandbox needs but that its runtime lacks or has not been tested with.
 
-    If the runtime or its configuration format lacks a feature, every field that needs it gets an
-    error. If it is untested (`unproven`), only the first such field gets a warning.
+    If the runtime or its configuration format lacks a feature, every field that needs it gets an error. If a
+    feature is untested (`unproven`), only the first field that needs it gets a warning.
     """
     denied = [need for need in requirements if record.denies(need)]
     inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]

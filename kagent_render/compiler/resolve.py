@@ -119,7 +119,7 @@ def resolve_root(
     inventory: Inventory,
     digests: Mapping[ObjectRef, str],
 ) -> Resolution:
-    """Resolve an Agent's EgressPolicies and its Harness's models, and add them to its top template."""
+    """Look up an Agent's EgressPolicies and its Harness's models, and add them to its resolved template."""
     resolver = _Resolver(template, inventory, digests, {})
     harness = inventory.harnesses.get((agent.namespace, agent.harness))
     models = tuple(resolver.harness_models(harness)) if harness else ()
@@ -264,7 +264,7 @@ class _Resolver:
         return replace(found, pin=pin.select(binding.tools))
 
     def _config_map(self, name: str) -> ConfigMap | None:
-        """Look up a ConfigMap and report its errors. They are reported only once something uses it."""
+        """Look up a ConfigMap, and report the validation errors that were held back until it was used."""
         identity = ("ConfigMap", self._template.namespace, name)
         if identity in self._inventory.broken:
             self.blocked = True

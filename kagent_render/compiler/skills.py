@@ -161,7 +161,7 @@ class _ArtifactPinner:
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
     ) -> Package | PinnedSelection | None:
-        """Return the fetched artifact or, when offline, the digests that a lock records for it.
+        """Return an artifact's downloaded files or, when offline, its digests from an existing lock.
 
         If neither is available, report an error and return None.
         """
@@ -234,7 +234,7 @@ def _unavailable_error(
 ) -> ArtifactError:
     """Return the error to report for an artifact that could not be fetched.
 
-    This is the fetch error, or `ArtifactDigestMismatch` if two locks record different digests for it.
+    If two locks record different digests for the artifact, that mismatch is reported instead.
     """
     if not isinstance(outcome, LockedContent):
         return outcome

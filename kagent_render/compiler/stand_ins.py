@@ -1,8 +1,8 @@
 """Let agents refer to objects that the project does not define. The lock records only their names.
 
-On the targets `kagent/v1` and `kagent/v0`, kagent's controller looks up references in the cluster, where a
-chart or another repository may have installed the object. The compiler uses an empty placeholder object,
-called a *stand-in*, instead.
+On the targets `kagent/v1` and `kagent/v0`, kagent's controller looks up references in the cluster. An object
+that the project lacks may still exist there, installed by a chart or another repository. The compiler
+replaces each such object with an empty placeholder, called a *stand-in*.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _KINDS: Final = {
 
 
 def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
-    """Add a placeholder for each missing object. Return all objects and a warning per reference."""
+    """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
     tables: dict[str, dict[Any, Any]] = {it: dict(getattr(inventory, it)) for it, _ in _KINDS.values()}
     warnings = []
     for referrer, field, kind, name in _find_references(inventory):

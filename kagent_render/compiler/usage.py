@@ -1,6 +1,6 @@
 """Find out which agents and artifacts are still needed, without compiling anything.
 
-The results decide which files may be deleted, so invalid documents are taken into account as far as possible.
+Files for anything else may be deleted, so agents and artifacts in invalid manifests count where possible.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class ArtifactUse:
 class ArtifactUses:
     """The places where a project's AgentTemplates reference artifacts.
 
-    `source_errors` lists invalid or unreadable manifests, whose references may be missing from `known`.
+    `source_errors` lists invalid or unreadable manifests. If there are any, `known` may be incomplete.
     """
 
     known: tuple[ArtifactUse, ...]
@@ -112,8 +112,8 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
 def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
     """Return True if a diagnostic is an error that could cause artifact references to be missed.
 
-    This applies to errors in an AgentTemplate or Harness. Errors in unrecognized documents count too,
-    because they may be one of those with a misspelled `kind`.
+    Any error in an AgentTemplate or Harness counts. So does an error in an unrecognized document, which may
+    be an AgentTemplate or Harness with a misspelled `kind`.
     """
     if not diagnostic.is_error or diagnostic.object is None:
         return diagnostic.is_error
@@ -124,7 +124,7 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
 def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
     """Yield the labels and Harness names of each AgentTemplate and Agent that failed validation.
 
-    These identify the agents that use the template, which can then be reported as failed instead of deleted.
+    The caller uses them to find the affected agents, and reports those as failed instead of deleted.
     """
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
@@ -137,7 +137,7 @@ def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) 
 def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
     """Yield the label selector of each Harness that failed validation.
 
-    The selector identifies the Harness's agents, which can then be reported as failed instead of deleted.
+    The caller uses it to find the affected agents, and reports those as failed instead of deleted.
     """
     for document, namespace, name in _invalid_documents("Harness", documents, inventory):
         yield BrokenHarness(namespace, name, _read_selector(document))

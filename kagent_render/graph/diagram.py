@@ -63,7 +63,7 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Vertex:
-    """A diagram node for an agent, a plugin or something that they depend on. `kind` is a key of `_FILLS`.
+    """A diagram node for an agent, a plugin or a dependency. `kind` selects its color in `_FILLS`.
 
     `box` is the id of the box in which the node is drawn.
     """
@@ -86,7 +86,7 @@ class Arrow:
 
 @dataclass
 class Diagram:
-    """A diagram that can be written as Mermaid or DOT. Its ids have no user text and need no escaping."""
+    """A diagram to write as Mermaid or DOT. Its ids contain no user text, so they need no escaping."""
 
     boxes: list[Box] = field(default_factory=list)
     vertices: list[Vertex] = field(default_factory=list)

@@ -13,7 +13,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.graph.overview import Dependency, Marked, Overview, PairView, PlatformView
 
 _Route = tuple[str | None, tuple[Dependency, ...]]
-"""The affected sub-agent or plugin, as in `DependencyChain.agent`, and the objects that lead to it."""
+"""A sub-agent path or plugin name (None for the whole agent), and the chain of objects that leads to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +107,7 @@ def _platform_routes(view: PlatformView) -> Iterator[_Route]:
 
 
 def _routes_through(user: Dependency, uses: Sequence[Dependency], agent: str | None) -> Iterator[_Route]:
-    """Yield the chains of references that end at `user`: itself alone, and one for each of `uses`."""
+    """Yield each chain of references that ends at `user`: one per dependency in `uses`, and `user` alone."""
     yield agent, (user,)
     direct = {use.label: use for use in uses if not use.through}
     for use in uses:

@@ -82,8 +82,8 @@ class Dependency:
 class AgentView:
     """An agent or sub-agent, as shown by `kagent-render graph`.
 
-    `path` is the sub-agent's path, such as `reviewer/critic`. `parent` is the path of its parent, and
-    `boundary` is that of the top agent in its sandbox. `template_kind` is `Agent` for an inline template.
+    `path` identifies a sub-agent, as in `reviewer/critic`. `parent` is the parent's path, and `boundary` is
+    the path of the top agent in the same sandbox. `template_kind` is `Agent` for an inline template.
     """
 
     path: str
@@ -391,7 +391,7 @@ def template_dependencies(
 ) -> tuple[Dependency, ...]:
     """List the model, MCP servers, prompt sources and artifacts that an AgentTemplate depends on.
 
-    `resolved` is the template with its references looked up. Without it, the result cannot say which
+    `resolved` is the template with its references looked up. If it is None, the result cannot say which
     ConfigMap keys the prompt includes.
     """
     dependencies = [

@@ -16,10 +16,10 @@ class _Model(BaseModel):
 
 
 class Mock(_Model):
-    """An answer to a tool call."""
+    """A fake response to a tool call in a test."""
 
     when: dict[str, Any] = {}
-    """Arguments that the call must have. It may have others too."""
+    """Arguments that a call must have for this mock to match. The call may have others too."""
     result: Any = ""
     """The result. Anything but text is sent as JSON."""
     error: str | None = None
@@ -34,7 +34,7 @@ Mocks = Annotated[list[Mock], BeforeValidator(_as_list, json_schema_input_type=s
 
 
 class CaseInputs(_Model):
-    """What the user and the tools say in a conversation."""
+    """The inputs of a test conversation: the user's messages, mock tool results and approvals."""
 
     messages: Annotated[list[Annotated[str, Field(min_length=1)]], Field(min_length=1)]
     """The user's message for each turn."""
@@ -66,8 +66,8 @@ class DatasetSpec(_Model):
 class Transcript(_Model):
     """The recorded result of one test case.
 
-    `digest` covers the case and everything that the model sees. `other_model` is true if `--model` replaced
-    a configured model, and `other_endpoint` if `--base-url` replaced its provider.
+    `digest` is a hash of the test case and of all input to the model. `other_model` is true if `--model`
+    replaced a configured model, and `other_endpoint` if `--base-url` replaced its provider.
     """
 
     digest: str

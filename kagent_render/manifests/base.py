@@ -26,7 +26,7 @@ _DIGEST: Final = re.compile(r"@sha256:[0-9A-Fa-f]*$")
 
 
 MAX_URL_LENGTH: Final = 2048
-"""URL length limit. The API server needs one to estimate the cost of CEL rules."""
+"""The maximum length of a URL. Kubernetes needs a length limit to estimate the cost of a CRD's CEL rules."""
 
 
 @value_class
@@ -37,8 +37,8 @@ class CrossFieldRule:
         is_valid: Predicate on the raw object, after defaults are applied.
         reads: The fields that the rule examines. It is skipped if one of them already has an error.
         field: Path at which to report a violation, relative to the object.
-        alternatives: Fields of which one is required. If the object sets none of them, any unknown
-            field in it is reported as a likely typo of one.
+        alternatives: Fields of which one is required. If none is set, an unknown field in the object is
+            reported as a likely typo for one of these.
     """
 
     message: str
@@ -78,7 +78,7 @@ class CustomMessage:
 
 @value_class
 class ListMap:
-    """Marks a list whose items have a unique `key` field (`x-kubernetes-list-type: map`)."""
+    """Marks a list whose items must differ in the field named by `key` (`x-kubernetes-list-type: map`)."""
 
     key: str
 
@@ -100,7 +100,7 @@ class Multiline:
 
 @value_class
 class EmptyAsAbsent:
-    """Marks a field for which `""` is an error. The remaining checks then run as if the field were unset."""
+    """Marks a field for which `""` is reported as an error and then treated as unset by later checks."""
 
     message: str
     hint: str
@@ -115,8 +115,8 @@ class StrictModel(BaseModel):
     """Base class for manifest objects. It rejects unknown fields and does not coerce types.
 
     Declare optional fields as `T | None`. Explicit nulls are removed before validation, as in Kubernetes.
-    Field docstrings become schema descriptions.
-    `moved_fields` maps fields of other API versions and pre-releases to a hint that names the replacement.
+    Field docstrings become schema descriptions. `moved_fields` lists fields that exist only in other API
+    versions, each with a hint that says what to write instead.
     """
 
     model_config = ConfigDict(
@@ -190,7 +190,7 @@ def requires(field: str, other: str) -> CrossFieldRule:
 
 
 def must_be_object(name: str, hint: str) -> CrossFieldRule:
-    """Build a rule that allows only an object in a field whose content is not validated."""
+    """Build a rule that requires a free-form field to be a mapping, without checking its content."""
     return CrossFieldRule(
         f"`{name}` must be an object",
         is_valid=lambda block: isinstance(block.get(name, {}), dict),

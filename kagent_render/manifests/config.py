@@ -185,14 +185,14 @@ class OciConfig:
 
 @value_class
 class RetentionConfig:
-    """`protect` adds annotations that stop Argo CD and Flux from pruning the ActorTemplates."""
+    """Pruning settings. If `protect` is true, Argo CD and Flux are told not to prune ActorTemplates."""
 
     protect: bool = True
 
 
 @value_class
 class EntryPointConfig:
-    """One item of `spec.entrypoints`. `kind` is its YAML key. Fields after `path` apply only to `helm`."""
+    """A kustomization, Flux or Argo CD object, or chart in `spec.entrypoints`. `kind` says which it is."""
 
     kind: str
     path: str
@@ -286,8 +286,8 @@ class EntryPoint:
         documents: The built objects that the renderer uses. Empty if the build failed.
         inputs: The files that affect the build, including missing ones.
         patches: The inputs that are kustomize patches.
-        origin: Identifies the repository and branch that a deployer reads. It also covers the Flux variables
-            that the agents take from objects that are never deployed.
+        origin: Identifies the repository and branch that Flux or Argo CD reads. If agents use Flux variables
+            that are defined in undeployed objects, it identifies those variables too.
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
         texts: The YAML of all objects, if kustomize or Helm was run.

@@ -98,8 +98,8 @@ def redact_credentials(text: str, replacement: str) -> str:
 def may_be_credential(name: str, value: str) -> bool:
     """Return whether a value might be a credential, and should therefore not be displayed.
 
-    Either a name such as `API_KEY` or a random-looking value is enough. This flags more values than
-    `looks_like_credential`, which requires both unless it recognizes the token's format.
+    Either a name such as `API_KEY` or a random-looking value is enough. `looks_like_credential` is stricter:
+    it requires both, unless the value has a known token format.
     """
     value = value[:_MAX_SCAN_LENGTH]
     query = parse_qsl(value.partition("?")[2].partition("#")[0])

@@ -1,7 +1,7 @@
 """Validate parsed manifests and collect them into an `Inventory`.
 
 The pydantic model of each kind is imported on first use, to keep fully cached runs fast. ConfigMaps and
-Secrets may belong to unrelated applications, so their errors are deferred until something references them.
+Secrets may belong to unrelated applications, so their errors are reported only if they are referenced.
 """
 
 from __future__ import annotations
@@ -222,7 +222,7 @@ def check_variables(document: Document) -> list[Diagnostic]:
 
 
 def _check_secret_names(document: Document) -> list[Diagnostic]:
-    """Report references to generated Secrets whose names depend on file contents and so can vary."""
+    """Report references to kustomize-generated Secrets whose hash suffix may differ at deployment."""
     fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
     message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
     hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"

@@ -1,7 +1,7 @@
-"""External objects: objects that agents use, but that something other than the repository installs.
+"""External objects: objects that agents use but that are installed from outside the repository.
 
-Users record them in `.kagent/external/`, usually with `kubectl get -o yaml`. They are compiled and pinned
-like any other input, and the lock marks them as external.
+Users record them in `.kagent/external/`, usually with `kubectl get -o yaml`. These objects are compiled like
+any other input, and the lock marks them as external.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kagent_render.manifests.config import EntryPoint
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
 STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
-"""The `Document.path` of an object that is not in `.kagent/external/` either, so only its name is known."""
+"""The `Document.path` given to a placeholder for a referenced object that has no manifest anywhere."""
 
 _CHART_OBJECTS: Final = {
     "ModelConfig": ("default-model-config",),
@@ -32,7 +32,7 @@ _CHART_OBJECTS: Final = {
         *("observability-agent", "promql-agent"),
     ),
 }
-"""The names of the objects that kagent's Helm chart installs when its release is named `kagent`, by kind."""
+"""The names, by kind, of the objects that kagent's Helm chart installs in a release named `kagent`."""
 
 
 def is_external(document: Document) -> bool:
@@ -41,7 +41,7 @@ def is_external(document: Document) -> bool:
 
 
 def is_stand_in(document: Document) -> bool:
-    """Return whether only the name of an object is known. See `compiler/stand_ins.py`."""
+    """Return whether an object is a placeholder for a missing manifest. See `compiler/stand_ins.py`."""
     return document.path == STAND_IN_PATH
 
 
@@ -57,8 +57,8 @@ def report_missing(
 ) -> Diagnostic:
     """Build the error for a reference to an object that is not in the project.
 
-    If kagent's Helm chart installs an object with this name, the error says so and gives the command that
-    records the object. Committing it as an ordinary manifest would give it a second owner in the cluster.
+    If kagent's Helm chart installs an object with this name, the hint shows how to save a copy in
+    `.kagent/external/`. An ordinary manifest would be deployed, and would conflict with the chart's object.
 
     Args:
         referrer: The object that contains the reference.

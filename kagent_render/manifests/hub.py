@@ -134,7 +134,7 @@ class EnvEntry:
 
 @value_class
 class ActorJwt:
-    """A token that identifies the actor. Substrate's egress gateway issues it and adds it to requests."""
+    """A token that identifies a sandbox. Substrate's egress gateway issues it and adds it to requests."""
 
     audiences: tuple[str, ...]
     expiration_seconds: int
@@ -150,7 +150,7 @@ class Memory:
 
 @value_class
 class Compaction:
-    """Settings for summarizing long conversations. Without `model_config`, the agent's model does it."""
+    """Settings for summarizing long conversations. `model_config` defaults to the agent's own model."""
 
     interval: int | None = None
     overlap_size: int | None = None
@@ -164,9 +164,9 @@ class Compaction:
 class Harness(ManifestObject):
     """A runtime for agents, with its infrastructure settings.
 
-    `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults.
-    `admission` selects the AgentTemplates that may run on the Harness. If it is None, none may.
-    A kagent 1.0 Harness has no `admission`, because any Agent in its namespace may use it.
+    `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults. `admission`
+    selects the AgentTemplates that may run on the Harness. If `admission` is None, no template is selected. A
+    kagent 1.0 Harness has no `admission`, because any Agent in its namespace may use it.
     """
 
     variant: Variant
@@ -282,7 +282,7 @@ class PluginBundle:
 class AgentTemplate(ManifestObject):
     """An agent's model, prompt, tools and skills.
 
-    A template that is written inline in an Agent has that Agent's `ref`.
+    If the template is written inline in an Agent, `ref` identifies that Agent.
 
     Attributes:
         model_config: None if omitted, which only a `byo` Harness accepts.
@@ -303,7 +303,7 @@ class AgentTemplate(ManifestObject):
     output_schema_strict: bool = False
 
     def __post_init__(self) -> None:
-        """Map the field paths of the older `kagent.dev` API to a kagent 1.0 template's, for diagnostics."""
+        """Make diagnostics point at kagent 1.0's field names, as the compiler uses the older API's names."""
         if self.is_v1:
             translate = _inline_template_field if self.is_inline else _v1_template_field
             object.__setattr__(self, "document", translate_fields(self.document, translate))
@@ -315,7 +315,7 @@ class AgentTemplate(ManifestObject):
 
     @property
     def key(self) -> str:
-        """A unique name within the namespace, even if an Agent and an AgentTemplate have the same name."""
+        """The template's unique key in its namespace: its name, or `Agent/<name>` if it is inline."""
         return f"Agent/{self.name}" if self.is_inline else self.name
 
 
@@ -566,8 +566,8 @@ class Inventory:
 
     Attributes:
         mcp_servers: RemoteMCPServers and MCPServers.
-        broken: Objects that exist but are invalid. An agent that refers to one fails, but does not
-            misleadingly report the object as missing.
+        broken: Objects that exist but are invalid. An agent that refers to such an object fails without a
+            misleading "not found" error.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
         tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
             file is invalid.

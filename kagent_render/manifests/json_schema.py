@@ -1,7 +1,7 @@
 """Build JSON Schemas of manifests for editors and linters, from the pydantic models.
 
 The schemas accept every manifest that `kagent-render check` accepts, unless it sets a field to null. They
-miss some errors that the command finds, such as conflicting fields and references to missing objects.
+miss some errors that `check` reports, such as conflicting fields and references to missing objects.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def build_schema_files() -> dict[str, Schema]:
 def build_schema(kind: str | None = None) -> Schema:
     """Build a schema for every version of one kind, or of all kinds.
 
-    It selects a definition by the manifest's `apiVersion` and `kind`, and accepts any other manifest.
+    The schema validates a manifest according to its `apiVersion` and `kind`, and accepts unknown kinds.
     """
     definitions: Schema = {}
     branches = [_if_then({"kind": "List"}, {"properties": {"items": {"items": {"$ref": "#"}}}})]
@@ -98,7 +98,7 @@ def _build_manifest_schema(api_version: str, kind: str, pointer: str) -> Schema:
 
 
 class _ManifestGenerator(GenerateJsonSchema):
-    """Describes optional fields as Kubernetes does, without null, and adds field docstrings."""
+    """Generates JSON Schemas with field descriptions. As in CRDs, optional fields do not allow null."""
 
     def field_title_should_be_set(self, schema: object) -> bool:  # noqa: ARG002
         return False
@@ -127,7 +127,7 @@ class _ManifestGenerator(GenerateJsonSchema):
 
 
 class _KagentV1Generator(_ManifestGenerator):
-    """Adds `namespace` to kagent 1.0's references. The models omit it, because validation removes it."""
+    """Adds the `namespace` field to references in kagent 1.0 schemas, as the pydantic models lack it."""
 
     def model_schema(self, schema: core_schema.ModelSchema) -> Schema:
         result = super().model_schema(schema)
@@ -145,7 +145,7 @@ class _KagentV1Generator(_ManifestGenerator):
 def _read_field_docstrings(module: str) -> Mapping[str, Mapping[str, str]]:
     """Return the field docstrings in a module, by class and field name.
 
-    pydantic's `use_attribute_docstrings` reads them at import time, which would slow down every command.
+    pydantic's `use_attribute_docstrings` is not used, because it would slow down every command's startup.
     """
     tree = ast.parse(inspect.getsource(importlib.import_module(module)))
     return {

@@ -84,10 +84,11 @@ def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
 
 
 def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath = ()) -> Iterator[Document]:
-    """Yield a YAML document if it is a mapping or, if it is a Kubernetes List, the mappings in it.
+    """Yield the Kubernetes objects in a YAML document, including the items of a List.
 
-    kubectl applies the `items` of an object of any kind, while kustomize does so only for a List. For other
-    kinds, both the object and its items are yielded. As in kubectl, an untyped item has the type of its list.
+    kubectl applies the `items` of an object of any kind, while kustomize does so only for a List. To cover
+    both tools, an object that has `items` but is not a List is yielded along with its items. As in kubectl,
+    an item without `kind` and `apiVersion` gets them from its list.
     """
     if not isinstance(value, dict):
         return
@@ -169,9 +170,9 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether only `kagent/v0` and `kagent/v1` compile this kind of agent, such as a 0.x Agent.
+    """Return whether a kind, such as a 0.x Agent, needs the target `kagent/v0` or `kagent/v1` to compile.
 
-    SandboxTemplates count too, because agents can run code in sandboxes that have their own egress.
+    SandboxTemplate is included, because it defines a sandbox in which agents run code with network access.
     """
     defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness", "SandboxTemplate"))
     return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
@@ -212,7 +213,7 @@ class CachedFile:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CachedLocator:
-    """Finds the line and column of fields in a cached manifest, the one at index `number` in its file."""
+    """Finds the line and column of fields in a cached manifest. `number` is its index in the YAML file."""
 
     file: CachedFile
     number: int

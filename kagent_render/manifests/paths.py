@@ -10,16 +10,15 @@ from kagent_render.common.diagnostics.model import PairRef
 KUSTOMIZATION: Final = "kustomization.yaml"
 LOCK: Final = "revision.lock.yaml"
 AGENT_PLUGINS: Final = "_agentplugins"
-"""The per-namespace directory for PlatformAgents. The underscore avoids a clash with any Harness name."""
+"""The output subdirectory for a namespace's PlatformAgents. Its `_` avoids a clash with Harness names."""
 
 NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 
 BRANCH_CONFIG: Final = ".kagent/rendered-from/config.yaml"
-"""The path of the copy of `kagent-render.yaml` on an output branch.
+"""The path of the copy of `kagent-render.yaml` on a Git branch that holds only rendered output.
 
-The copy has a different name so that the branch, which has no source manifests, is not mistaken for a
-project.
+The copy has a different name, because any directory with a `kagent-render.yaml` counts as a project.
 """
 
 CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
@@ -47,5 +46,5 @@ TEST_DIRECTORY: Final = ".kagent/tests"
 
 
 def object_name(pair: PairRef) -> str:
-    """Return the name of an agent's PreparedRevision."""
+    """Return the name of the PreparedRevision, the Kubernetes object that holds an agent's lock."""
     return f"{pair.template}-{pair.harness}"

@@ -1,7 +1,7 @@
 """The table of model providers and their options.
 
-To add an option, list it here and in the provider's manifest model. kagent-runtime must then read it, and the
-runtime's file in `compiler/capabilities/catalog/` must name it.
+To add an option, list it here and in the provider's manifest model. Then implement the option in
+kagent-runtime, and list it as supported in the runtime's file in `compiler/capabilities/catalog/`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ class Option:
     Attributes:
         key: The name in the runtime's configuration, or None if the field is not written there.
         category: `url` and `connection` say how to reach the model. Any other field is a model option, which
-            the runtime must list as supported. A review treats a `tuning` change as neutral. Raising a
-            `limit`, or changing any other option, widens access.
+            the runtime must list as supported. `diff` reports a change to a `tuning` option as neutral. It
+            reports a raised `limit`, or a change to any other option, as widening access.
         form: How to write the value. `number` parses a decimal string, `always` writes the key even if the
             field is unset, `unless default` omits `default`, and `guardrail` keeps Bedrock's key order.
         default: The CRD's default, which counts as unset.
@@ -213,5 +213,5 @@ OPTIONS: Final = tuple(option for provider in PROVIDERS.values() for option in p
 
 
 def fields_in_category(category: Category) -> tuple[str, ...]:
-    """Return the names of the fields that have this category for any provider."""
+    """Return the provider settings, across all providers, that are in a category such as `url`."""
     return tuple(dict.fromkeys(option.field for option in OPTIONS if option.category == category))

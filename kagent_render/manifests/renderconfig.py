@@ -229,7 +229,7 @@ class SubstrateSpec(StrictModel):
     """Namespace of the WorkerPools on `ateapi/v1`. Defaults to each agent's namespace."""
     resources: ResourcesSpec | None = None
     preview_gates: list[Literal["PerTemplateSnapshotLocation"]] | None = None
-    """Preview gates that `ateapi/v1` may use. With `[]`, Substrate chooses the snapshot location."""
+    """Substrate preview features to use on `ateapi/v1`. With `[]`, Substrate picks the snapshot location."""
 
 
 class ImagesSpec(StrictModel):
@@ -273,7 +273,7 @@ class ArtifactsSpec(StrictModel):
 
 
 class RetentionSpec(StrictModel):
-    """Protects ActorTemplates that were removed from Git but that running instances may still use."""
+    """Settings to keep an ActorTemplate after its removal from Git, as conversations may still use it."""
 
     protect: bool = RetentionConfig().protect
     """Whether to add annotations that stop Argo CD and Flux from pruning ActorTemplates."""
@@ -316,7 +316,7 @@ class RenderConfigSpec(StrictModel):
     namespace: DnsLabel | None = None
     """Namespace for objects that have none after they are built."""
     entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
-    """Kustomizations, Flux or Argo CD objects and charts to build. By default, all but charts are found."""
+    """Kustomizations, Flux or Argo CD objects and charts to build. If unset, all but charts are detected."""
     output: OutputPath = DEFAULT_OUTPUT
     """Output directory, relative to the project."""
     controller: ControllerSpec | None = None
@@ -330,7 +330,7 @@ class RenderConfigSpec(StrictModel):
     plugin_init_containers: bool | None = None
     """Whether kube-agents' operator copies plugins with init containers if image volumes are unavailable."""
     capabilities: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
-    """Glob patterns that select capability records."""
+    """Glob patterns for capability records: files that list the features of custom runtime images."""
 
 
 class _ConfigFile(StrictModel):

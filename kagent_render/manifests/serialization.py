@@ -1,4 +1,4 @@
-"""Serialize validated manifests for the render cache, so that unchanged ones skip validation."""
+"""Serialize validated manifests for the render cache, so that unchanged manifests are not validated again."""
 
 from __future__ import annotations
 

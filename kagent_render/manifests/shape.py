@@ -1,7 +1,7 @@
 """Describe the structure of manifest models, and apply their defaults to raw data.
 
-A shape lists the fields of a pydantic model and how they nest. Validation uses shapes to visit every field
-of a raw manifest, even one that pydantic rejects.
+A "shape" is a description of a pydantic model's fields and how they nest. Validation uses shapes to visit
+every field of a raw manifest, even one that pydantic rejects.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class ModelShape:
 
 
 _UNKNOWN: Final = FieldShape(free_form=True, sensitive=True, pydantic_only=False)
-"""Unknown fields can contain anything, including credentials."""
+"""The shape given to unknown fields. They are treated as sensitive, because they could hold credentials."""
 
 
 @functools.cache

@@ -26,10 +26,10 @@ def source_identity(source: ArtifactSource) -> SourceIdentity:
 
 
 def parse_identity(identity: object) -> ArtifactSource:
-    """Parse an artifact's location from the mapping that `source_identity` writes to locks.
+    """Parse an artifact's location from its entry in a lock. This is the inverse of `source_identity`.
 
     Raises:
-        ValueError: The identity is malformed or not in canonical form.
+        ValueError: The entry is malformed or not in canonical form.
     """
     match identity:
         case {"oci": str(reference), **rest}:

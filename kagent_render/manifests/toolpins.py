@@ -45,7 +45,7 @@ class ToolDefinition(StrictModel):
     name: Name
     """The tool's name on its server."""
     read_only: bool = False
-    """Set this yourself to mark the tool as read-only if the server gives it no annotations."""
+    """Marks the tool as read-only. Set it by hand if the server gives the tool no annotations."""
     description: str = ""
     """The tool's description, as the model sees it."""
     annotations: dict[str, Any] | None = None
@@ -58,7 +58,7 @@ class ToolPinSpec(StrictModel):
     """The tools of the MCP server that the file is named after."""
 
     tools: Annotated[list[ToolDefinition], Field(min_length=1)]
-    """The tools that agents may get from the server."""
+    """The reviewed tools. Agents can use only these tools of the server."""
 
 
 class _PinFile(StrictModel):
@@ -91,7 +91,7 @@ class PinnedTool:
 
     @property
     def access(self) -> Literal["read-only", "additive", "destructive"]:
-        """What the tool may change. As in the MCP specification, a tool without hints is destructive."""
+        """What the tool may change. As in MCP, a tool without annotations counts as destructive."""
         hints = self.definition.get("annotations", {})
         if self.marked_read_only or hints.get("readOnlyHint") is True:
             return "read-only"
@@ -120,7 +120,7 @@ class ToolPin:
 
     @property
     def path(self) -> str:
-        """The pin's file, relative to the project directory."""
+        """The path of the file that holds these tool definitions, relative to the project directory."""
         return f"{PIN_DIRECTORY}/{self.namespace}/{self.server}.yaml"
 
     @property
@@ -142,14 +142,14 @@ class ToolPin:
                 yield document.diagnostic(
                     Reason.TOOL_NOT_FOUND,
                     (*field, index),
-                    f"the pin of the MCP server `{self.server}` has no tool `{name}`",
+                    f"`{name}` is not among the pinned tools of the MCP server `{self.server}`",
                     hint=f"did you mean `{near}`?"
                     if near
                     else f"see `{self.path}`; if the tool is new, run `kagent-apply tools pin {self.server}`",
                 )
 
     def to_yaml(self) -> str:
-        """Return the content of the pin's file."""
+        """Return the content of this server's file in `.kagent/tools/`."""
         items = "".join(self.tools[name].to_yaml() for name in sorted(self.tools))
         return _HEADER + re.sub(r"(?m)^(?=.)", "  ", items)
 
@@ -177,7 +177,7 @@ class ToolPins:
             if pin is not None and key not in servers:
                 yield Diagnostic(
                     Reason.TOOL_PIN_UNUSED,
-                    f"this pin has no effect, because the project has no MCP server `{'/'.join(key)}`",
+                    f"this tool pin file is unused: the project has no MCP server `{'/'.join(key)}`",
                     severity=Severity.WARNING,
                     hint="rename the file after its server, or delete it",
                     source=SourcePosition(pin.path, 1, 1),
@@ -188,7 +188,7 @@ NO_PINS: Final = ToolPins()
 
 
 def read_pins(reader: Reader) -> ToolPins:
-    """Read all pins of a project. Each file that is not a valid pin gets one error."""
+    """Read a project's reviewed tool definitions from `.kagent/tools/`, with one error per invalid file."""
     listing = reader.files(PIN_DIRECTORY)
     errors = [_error(it.path, str(it), "correct its permissions") for it in listing.unreadable]
     errors += [_error(it.path, f"a pin {it.reason.value}", "use a regular file") for it in listing.skipped]
@@ -208,7 +208,7 @@ def read_pins(reader: Reader) -> ToolPins:
 
 
 def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
-    """Parse the content of a pin's file, and return the pin or its first problem."""
+    """Parse one file from `.kagent/tools/`, and return its tool definitions or its first problem."""
     tools: dict[str, PinnedTool] = {}
     pin = ToolPin(namespace, server, tools)
     try:
@@ -239,7 +239,7 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
 
 
 def _parse_integer(text: str) -> int | float:
-    """Restore a huge float such as `1e308`. The YAML reader makes it an integer, which providers reject."""
+    """Parse a JSON integer. One beyond 64 bits becomes a float, as model providers would reject it."""
     return int(text) if abs(int(text)) < 2**63 else float(text)
 
 

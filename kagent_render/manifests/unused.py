@@ -1,4 +1,4 @@
-"""Keep errors in models and MCP servers that no agent uses from blocking a render."""
+"""Downgrade errors in unused models and MCP servers to warnings, so that they do not block rendering."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Read the objects of kagent 0.x, for the target `kagent/v0` and for `migrate`.
 
-These objects have no pydantic models. The cluster runs them as they are written, so a field that is unknown
-here must stay visible to the review instead of being rejected. All functions accept invalid objects.
+These objects have no pydantic models. The cluster uses their fields even if this module does not know them,
+so unknown fields are kept for review instead of rejected. All functions accept invalid objects.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ AGENT_SHAPE: Final = {
     },
     "sandbox": {"network": {"allowedDomains": [str]}},
 }
-"""The expected type of each 0.x agent field that the renderer understands and `migrate` converts."""
+"""The expected types of the kagent 0.x agent fields that kagent-render can read and migrate."""
 
 _TYPE_NAMES: Final[dict[type, str]] = {str: "a string", int: "an integer", list: "a list", dict: "an object"}
 _SELECTORS: Final = {
@@ -82,7 +82,7 @@ _SELECTORS: Final = {
 }
 """The fields that hold the name of a Secret or ConfigMap, as in a Pod."""
 _SECRET_FIELDS: Final = {"apiKeySecret": "apiKeySecretKey", "caCertSecretRef": "caCertSecretKey"}
-"""The fields whose value is the name of a Secret, each with the field that selects a key."""
+"""Maps each field that names a Secret to the sibling field that names a key in that Secret."""
 
 
 @value_class
@@ -165,7 +165,7 @@ def is_prompt_source(field: FieldPath) -> bool:
 
 
 def list_data_references(document: Document) -> Iterator[Reference]:
-    """Yield the Secrets and ConfigMaps in an object's keys, headers, variables and volumes."""
+    """Yield an object's references to Secrets and ConfigMaps, such as those for API keys or volumes."""
     for path, name in walk_fields(document.value.get("spec"), ("spec",)):
         parent, names = as_mapping(get_field(document.value, *path[:-1])), _without_indexes(path)
         if name and path[-1] in _SECRET_FIELDS:
@@ -201,7 +201,7 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
 
 
 def merge_headers(server_spec: Any, tool: Any) -> list[Any]:
-    """Merge a server's `headersFrom` with a `tools` entry's. If both set a header, the entry wins."""
+    """Merge an MCP server's `headersFrom` with that of an agent's `tools` entry, which takes precedence."""
     headers = (*get_list(server_spec, "headersFrom"), *get_list(tool, "headersFrom"))
     return list({str(get_field(it, "name")): it for it in headers}.values())
 

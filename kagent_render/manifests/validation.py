@@ -62,7 +62,7 @@ _CUSTOMIZABLE_ERRORS: Final = frozenset(
 class FieldProblem:
     """A validation error that does not have a source position yet.
 
-    `moved` is true if the field is valid in another API version, and the hint names its replacement.
+    `moved` is true if the field belongs to another API version. The hint then says what to write instead.
     """
 
     field: FieldPath
@@ -99,9 +99,9 @@ def validate_document(
 
 
 def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
-    """Return whether `problem` is about a `namespace` that is empty or is the document's own namespace.
+    """Return whether a cross-namespace error is about a reference that stays in the document's namespace.
 
-    kagent 1.0 allows that field in references to models and MCP servers, so it is not an error there.
+    kagent 1.0 allows `namespace` in references to models and MCP servers, so such an error is dropped.
     """
     return (
         problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
@@ -197,7 +197,7 @@ def _value_at(value: Any, path: FieldPath) -> Any:
 def _drop_empty_strings(
     model: type[StrictModel], spec: Mapping[str, Any]
 ) -> tuple[Mapping[str, Any], list[FieldProblem]]:
-    """Return `spec` without the `EmptyAsAbsent` fields that are set to `""`, and an error for each."""
+    """Remove the fields that are set to `""` but must not be. Return the new spec and an error for each."""
     problems = [
         FieldProblem((*SPEC, key), Reason.INVALID_SPEC, node.empty.message, node.empty.hint)
         for key, node in get_shape(model).fields.items()
@@ -241,8 +241,8 @@ def _merge_problems(
 ) -> list[FieldProblem]:
     """Combine pydantic's errors with those from our own checks, so that each mistake is reported once.
 
-    For example, writing `gti` for `git` causes both an unknown field and a missing choice of artifact
-    source. Only the missing choice is reported, with a hint that mentions the unknown field.
+    For example, writing `gti` for `git` causes two errors: `gti` is unknown, and the artifact has no source.
+    Only the second is reported, with a hint that mentions `gti`.
     """
     explained = {error.field[:-1] for error in errors if error.moved}
     checked = [
@@ -367,7 +367,7 @@ def translate_errors(
     """Convert pydantic errors to problems, prefixing their paths with `root`.
 
     A missing field is not reported if an unknown field looks like a typo of it, or if the object uses the
-    fields of another API version. Such fields are reported once per replacement.
+    fields of another API version. If one new field replaces several old ones, only the first is reported.
     """
     unknown = [error["loc"] for error in errors if error["type"] == "extra_forbidden"]
     misspelt = {_guess_intended_path(model, path) for path in unknown[:MAX_PROBLEMS]}
@@ -433,8 +433,8 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
     """Return whether to show a field's `CustomMessage` for the pydantic error type `error`.
 
-    Custom messages describe invalid values. For a missing field, the custom message is used only if its
-    reason code is not the generic `InvalidSpec`.
+    Custom messages describe invalid values. A missing field gets the custom message only if that message has
+    a more specific reason code than `InvalidSpec`.
     """
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 

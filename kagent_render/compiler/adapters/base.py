@@ -24,7 +24,7 @@ from kagent_render.compiler.providers import Provider
 from kagent_render.manifests.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource
 
 KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
-"""Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
+"""Maps the name of an API key's environment variable to the (header, value prefix) pairs that carry it."""
 
 CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
 CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"
@@ -33,7 +33,7 @@ INVOKE = "invoke"
 """The MCP tool through which a parent calls a Dedicated agent."""
 
 INVOKE_TIMEOUT = 3600
-"""The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
+"""The timeout, in seconds, for a call to a Dedicated agent. It includes all the time that the agent works."""
 
 INVOKE_PREFIX = "http://127.0.0.1:8082/mcp/"
 """The start of a Dedicated agent's MCP URL. The agent's path, such as `reviewer/critic`, is appended."""
@@ -45,7 +45,7 @@ _SAFE_DOCUMENT_LENGTH = 32_000
 
 @value_class
 class ModelVariable:
-    """An environment variable that a model needs, and the field that selected the model."""
+    """An environment variable that a model needs, and the manifest field that references the ModelConfig."""
 
     variable: EnvVar
     chosen_by: Provenance
@@ -72,7 +72,7 @@ class AdapterOutput:
 
     @property
     def env(self) -> tuple[EnvVar, ...]:
-        """The environment variables for models and MCP servers, which precede the Harness's own."""
+        """The variables for models and MCP servers. In the container, they precede the Harness's `env`."""
         return (*(model.variable for model in self.models), *self.servers)
 
 
@@ -91,7 +91,7 @@ class Adapter(Protocol):
     KEY_HEADERS: KeyHeaders
 
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Build a sandbox's configuration for the runtime that `record` describes."""
+        """Build a sandbox's configuration. `record` lists the features that its runtime supports."""
         ...
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
@@ -172,8 +172,8 @@ def _source_entry(source: ArtifactSource, policy: Policy) -> dict[str, Any]:
 def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]]) -> tuple[EnvVar, ...]:
     """Serialize a runtime's JSON configuration documents into environment variables.
 
-    Each variable records the manifest field at which to report errors. If the configuration may be too
-    large, this is the field that contributes the most text, so that the user knows what to shorten.
+    Each variable records a manifest field, where any error about the variable is reported. For a large
+    configuration, the field with the most text is chosen, so that the user knows what to shorten.
     """
     texts = {name: compact_json(value) for name, value in documents.items()}
     fits = all(len(text) <= _SAFE_DOCUMENT_LENGTH for text in texts.values())

@@ -1,6 +1,6 @@
 """Generate the configuration for a `byo` ("bring your own") Harness, which runs the user's A2A server.
 
-The server receives the same configuration as the `python` runtime, and may use as much of it as it wants.
+The server receives the same configuration as the `python` runtime, and is free to ignore any part of it.
 """
 
 from __future__ import annotations

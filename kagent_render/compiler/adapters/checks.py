@@ -85,7 +85,7 @@ def check_model_headers(model: ModelConfig, program: str, reserved: Collection[s
 
 
 def check_ignored_model_fields(provider: Provider, configured: Collection[str]) -> Iterator[Diagnostic]:
-    """Warn about ModelConfig fields that the runtime does not receive.
+    """Warn about ModelConfig fields that have no effect because they are not passed to the runtime.
 
     `configured` lists the provider fields that the adapter writes to the configuration.
     """
@@ -121,7 +121,7 @@ def _check_ignored_key(provider: Provider) -> Iterator[Diagnostic]:
 
 
 def check_ignored_server_fields(server: McpServer) -> Iterator[Diagnostic]:
-    """Warn about MCP server fields that the runtime does not receive."""
+    """Warn about MCP server fields that have no effect because they are not passed to the runtime."""
     if server.protocol is McpProtocol.SSE and server.spec.get("terminateOnClose") is False:
         yield _ignored_field_warning(
             server, ("spec", "terminateOnClose"), "ignores `terminateOnClose` for protocol `SSE`"

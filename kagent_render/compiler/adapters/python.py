@@ -82,7 +82,8 @@ def build_output(
 ) -> AdapterOutput:
     """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
 
-    `version` is the calling adapter's FORMAT, and `problems` holds the results of its own checks.
+    `version` is the output format version of the calling adapter module. `problems` holds the diagnostics
+    that the caller has already found.
     """
     diagnostics = list(problems)
     members = bundle.agent.members()
@@ -117,15 +118,12 @@ def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:
 
 
 def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapter protocol
-    """Return False, because this adapter does not forbid a Harness to set any environment variable.
-
-    Names that are forbidden for all runtimes are checked by `check_harness_env`.
-    """
+    """Return False: this runtime reserves no variable names beyond those that `check_harness_env` rejects."""
     return False
 
 
 def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by the Adapter protocol
-    """Return True, because this adapter rejects no feature that an agent needs.
+    """Return True, because this configuration format never causes an agent to be rejected.
 
     A setting that kagent's AgentConfig format cannot hold gets a `FieldIgnored` warning instead.
     """
@@ -298,8 +296,8 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
 def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report an error if Google's Agent Development Kit (ADK) would reject the top agent's name.
 
-    Sub-agents are named after their bindings, which `check_binding_names` validates. The rule does not
-    apply to kagent 1.0 Agents, which this adapter never configures for the ADK.
+    The names of sub-agents are validated by `check_binding_names` instead. kagent 1.0 Agents are skipped,
+    because the configuration that this module generates for them is never run by the ADK.
     """
     if bundle.path or bundle.harness.is_v1:
         return
@@ -332,7 +330,7 @@ def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diag
 
 
 def _tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[tuple[str, str, Provenance]]:
-    """Yield the name, description and source field of each tool, except those that the runtime can rename."""
+    """Yield (name, description, manifest field) for each of an agent's tools whose names could collide."""
     for tool in agent.tools:
         if isinstance(tool, McpTool) and not bundle.on_kagent_runtime:
             origin = tool.provenance

@@ -1,6 +1,6 @@
-"""Report settings that fit the `python` runtime's configuration format but kagent-runtime cannot apply.
+"""Report model and MCP server settings that are valid in a manifest but that kagent-runtime cannot apply.
 
-The runtime's list of supported features cannot express these rules, as most depend on a field's value.
+Most of these checks depend on a field's value, so a runtime's list of supported features cannot replace them.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The adapters for the runtime images that ship with kagent 1.0 ("stock"), for the target `kagent/v1`.
 
 kagent's controller writes the configuration of these runtimes. The adapters work out which credentials and
-tools an agent gets, and report the settings that the controller rejects or ignores. The features that each
-runtime supports are listed in `capabilities/catalog/stock/` instead.
+tools an agent gets, and report the settings that the controller rejects or ignores. Each runtime's supported
+features are listed in `capabilities/catalog/stock/`.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class StockAdapter:
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
         """Return a sandbox's environment variables, built-in tools and diagnostics.
 
-        The result also has a runtime configuration. It is never deployed, as the controller writes its own.
+        The result also has a runtime configuration, which is never deployed: kagent's controller writes one.
         """
         output = python.adapt(bundle, policy, record)
         tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
@@ -81,7 +81,7 @@ class StockAdapter:
         return re.fullmatch(self.reserved_env, name) is not None
 
     def can_express(self, requirement: Requirement) -> bool:  # noqa: ARG002 - required by the Adapter protocol
-        """Return True, because unsupported features are found by checking `capabilities/catalog/stock/`."""
+        """Return True. Unsupported features are caught by the lists in `capabilities/catalog/stock/`."""
         return True
 
 
@@ -112,7 +112,7 @@ ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
 
 
 def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:
-    """Yield the variables that the controller adds for Claude. They count toward Substrate's size limits."""
+    """Yield the variables that kagent's controller sets for Claude Code, to check Substrate's size limits."""
     if bundle.harness.variant is Variant.CLAUDE and (provider := bundle.agent.optional_provider):
         yield EnvVar("IS_SANDBOX", "1")
         if provider.model.provider == "Bedrock":
@@ -217,7 +217,7 @@ def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diag
 
 
 def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[Diagnostic]:
-    """Report a server address to which some models or MCP servers forward the caller's token, but not all."""
+    """Report models and MCP servers that share an address but disagree about `tokenPassthrough`."""
     clients = [
         *((origin, provider.model) for provider in bundle.providers for origin in provider.origins),
         *((tool.server.origin, tool.server.server) for tool in tools),

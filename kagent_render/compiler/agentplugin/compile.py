@@ -61,8 +61,8 @@ from kagent_render.manifests.packages.errors import ArtifactError
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
 """The directory under which plugins with a `targetProfile` are mounted.
 
-A profile is a separate agent configuration with its own directory in the agent's home. Mounting a plugin
-there would stop the pod from creating the profile.
+A profile is a separate agent configuration with its own directory in the agent's home. The pod could not
+create that directory if a plugin were mounted inside it.
 """
 
 _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
@@ -169,9 +169,9 @@ class _AgentCompiler:
         return AgentOutcome(_agent_ref(agent), compiled)
 
     def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-        """Report an error if a corrupt lock may have held the only record of an image tag's digest.
+        """Report an error if the agent's lock is unreadable and no other lock pins a plugin's image tag.
 
-        Resolving the tag again could silently select a different image.
+        The unreadable lock may have pinned the tag, and a new lookup could silently select another image.
         """
         lock_error = self._images.lock_errors.get(_agent_ref(agent))
         tags = [plugin.image for plugin in selected if "@" not in plugin.image]
@@ -217,7 +217,7 @@ def _report_registry_errors(
 def _find_blocked(
     documents: Sequence[Document], inventory: Inventory, *, unreadable_sources: bool
 ) -> set[PlatformAgentRef]:
-    """Return the PlatformAgents to skip because their manifest, or possibly a plugin's, is invalid."""
+    """Return the PlatformAgents to skip: invalid ones, and those that an invalid plugin may reference."""
     known = {*map(_agent_ref, inventory.platform_agents.values())}
     blocked = {
         PlatformAgentRef(namespace, name)
@@ -241,7 +241,7 @@ def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
 
 
 def _is_unidentified_agent(document: Document, existing: Collection[tuple[str, str]]) -> bool:
-    """Return whether a document resembles a PlatformAgent whose (namespace, name) is not in `existing`."""
+    """Return whether a document looks like a PlatformAgent but its (namespace, name) is not in `existing`."""
     ref = document.ref
     return _resembles_kind(document, "PlatformAgent") and (ref.namespace, ref.name) not in existing
 
@@ -277,9 +277,9 @@ def compile_agent(
 ) -> CompiledAgent:
     """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
 
-    `images` maps each plugin's image reference to the result of looking it up. If the pod uses the images,
-    as volumes or as `init_containers`, a plugin whose image cannot be pulled gets a status but is not
-    installed. That image would stop the pod from starting.
+    `images` maps each plugin's image reference to the result of looking it up. An image that cannot be pulled
+    would stop the pod from starting if it were used as a volume or an init container. In that case the plugin
+    gets a status but is not installed.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)

@@ -42,7 +42,7 @@ else
 fi
 ls -A "$1" | read -r first
 """
-"""Copies `/files`, or all non-system directories if it is missing, to `$1`. Fails if nothing is copied."""
+"""A shell script that copies a plugin's files out of its image into `$1`. It fails if nothing is copied."""
 
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
@@ -67,7 +67,7 @@ def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
 
 
 def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:
-    """Add the kustomization and the lock to the result of `component_files`."""
+    """Return a PlatformAgent's output files: the given patches and status, its kustomization and its lock."""
     texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_agent_lock(lock)}
     return {**files, **{name: text.encode() for name, text in texts.items()}}
 
@@ -108,8 +108,8 @@ def _component(compiled: CompiledAgent) -> dict[str, Any]:
 def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
     """Return the name and namespace regular expressions that select the object for kustomize to patch.
 
-    The namespace pattern also matches `default`. The object may get its namespace from a kustomization's
-    `namespace:` field, which is applied after patches. Until then, kustomize treats it as being in `default`.
+    The namespace pattern also matches `default`, because kustomize applies patches before a kustomization's
+    `namespace:` field. Until then, it treats an object without a namespace as being in `default`.
     """
     namespaces = dict.fromkeys((_escape_regex(compiled.agent.namespace), "default"))
     return {"name": _escape_regex(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
@@ -188,7 +188,7 @@ def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
 
 
 def _init_container(volume: PluginVolume) -> dict[str, Any]:
-    """Build the container that runs the plugin image's shell to copy its files into an empty volume."""
+    """Build an init container that copies a plugin's files from the plugin's image into an empty volume."""
     return {
         "name": volume.name,
         "image": volume.reference,
@@ -201,8 +201,8 @@ def _init_container(volume: PluginVolume) -> dict[str, Any]:
 def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
     """Build an env entry that completely replaces an existing variable of the same name.
 
-    One of `value` and `valueFrom` is null, which deletes the old field. `$patch: replace` on the list item
-    would be simpler, but kustomize 5.5 and 5.8 ignore it.
+    Whichever of `value` and `valueFrom` is unused is set to null, so the patch deletes it. `$patch: replace`
+    on the list item would be simpler, but kustomize 5.5 and 5.8 ignore it.
     """
     source = variable.source
     return {

@@ -97,7 +97,7 @@ def config_status_message(config: PluginConfig) -> str:
 
 
 def _minimum_size(value: Any, cache: dict[int, int]) -> int:
-    """Return a lower bound on the serialized size in bytes, measuring each aliased collection once."""
+    """Return a lower bound on a config's size in bytes, without expanding its YAML aliases in memory."""
     if isinstance(value, str):
         return len(value)
     if not isinstance(value, dict | list):
@@ -119,7 +119,7 @@ def _decode_like_go(value: Any) -> Any:
 
 
 def config_position(plugin: AgentPlugin, *paths: FieldPath) -> SourcePosition:
-    """Return the position in a plugin's manifest of the first of the `spec.config` keys in `paths`.
+    """Return where a plugin's manifest sets one of the `spec.config` keys in `paths`, using the earliest.
 
     `spec.config` is a string that must contain valid YAML. Unless it is written as a literal (`|`) block, its
     keys cannot be located, and the position of `spec.config` itself is returned.
@@ -197,7 +197,7 @@ def _copy(value: Any) -> Any:
 
 @dataclass(slots=True)
 class TrackedValue:
-    """A config value, together with who last set it, so that a conflict can name both plugins.
+    """A config value and the plugin that last set it, so that a conflict error can name both plugins.
 
     `writer` is the name of a plugin, or "" for the kube-agents operator. If the value is a mapping, its
     entries are TrackedValues too.
@@ -262,7 +262,7 @@ def check_configs(
     base: Mapping[str, Any],
     overlays: Mapping[str, Mapping[str, Any]] = MappingProxyType({}),
 ) -> Iterator[Diagnostic]:
-    """Check each plugin's config, both by itself and against the values that it overrides.
+    """Report mistakes in each plugin's `spec.config`, and conflicts with other plugins or the operator.
 
     Args:
         configured: The rendered plugins and their configs.

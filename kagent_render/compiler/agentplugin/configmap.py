@@ -40,7 +40,7 @@ _RELAY_URL: Final = "http://127.0.0.1:8765"
 """The address of the credential proxy in the agent's pod."""
 
 _SPECIALIST_MEMORY: Final = frozenset({"kube_agents_memory", "hindsight"})
-"""The `memory.provider` values that do not store memories per user, and so work for a shared agent."""
+"""The `memory.provider` values that do not keep separate memories for each user."""
 
 _FRONT_DOOR_TOOLSETS: Final = (
     "hermes-cli",
@@ -212,8 +212,8 @@ def limits_overlay(limits: ProfileLimits | None) -> dict[str, Any]:
 def memory_overlay(agent: PlatformAgent) -> dict[str, Any]:
     """Return the `memory` section of `profile-platform.overlay.yaml`.
 
-    That file configures an agent that is not tied to one user, so a provider that stores memories per user is
-    replaced with "".
+    That file configures an agent that serves no particular user. If the PlatformAgent's memory provider
+    stores memories per user, the result therefore sets the provider to "".
     """
     provider = agent.memory_provider.strip()
     return {"memory": {"provider": provider if provider.lower() in _SPECIALIST_MEMORY else ""}}
@@ -222,8 +222,8 @@ def memory_overlay(agent: PlatformAgent) -> dict[str, Any]:
 def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
     """Return the settings that `platformFrontDoor` adds, or {} if that PlatformAgent field is off.
 
-    The pod runs several named agent configurations. With this field, the one named `platform` answers Slack
-    and Google Chat messages in place of the default one, so it needs tools and plugins for chat.
+    The pod runs several named agent configurations. This field sends Slack and Google Chat messages to the
+    configuration named `platform`, which then needs tools and plugins for chat.
     """
     if not agent.front_door:
         return {}

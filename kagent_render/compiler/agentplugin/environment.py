@@ -14,7 +14,7 @@ from kagent_render.compiler.agentplugin.model import CompiledAgent, PluginVariab
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, Secret
 
 HOME_VARIABLE: Final = "PLATFORM_AGENT_HOME"
-"""Sets the agent's home directory. Changing it does not move the volume mounts."""
+"""The variable that sets the agent's home directory. Changing it does not move the volume mounts."""
 
 RESERVED_VARIABLES: Final = (
     "HERMES_MANAGED_DIR",

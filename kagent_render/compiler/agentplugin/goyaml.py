@@ -113,7 +113,7 @@ def _compare_keys(one: str, other: str) -> int:
 
 
 def _sort_weight(text: str, other: str, index: int) -> tuple[int, ...]:
-    """Return the sort key of `text` relative to `other`, given the first index at which they differ."""
+    """Return a key for ordering the YAML key `text` against `other`, which first differs at `index`."""
     character = ord(text[index])
     if text[index].isalpha() or other[index].isalpha():
         return int(text[index].isalpha()), character

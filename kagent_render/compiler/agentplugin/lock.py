@@ -1,6 +1,6 @@
 """Build, read, write and compare PlatformAgent locks.
 
-As in `lock.model`, the names and order of the dataclass fields define the file format.
+As in `lock.model`, renaming or reordering a dataclass field changes the lock file's format.
 """
 
 from __future__ import annotations
@@ -273,7 +273,7 @@ _CODEC: Final = LockCodec(KIND, SCHEMA, _decode, document_revision, dump_agent_l
 def find_agent_causes(old: AgentLock, new: AgentLock) -> list[StaleCause]:
     """List the reasons why a PlatformAgent's lock `old` differs from the freshly computed lock `new`.
 
-    Causes such as a changed registry response are listed only if no manifest edit explains the difference.
+    Causes outside the repository, such as a changed image, are listed only if no manifest was edited.
     """
     causes = [
         *_platform_agent_causes(old, new),
@@ -309,8 +309,8 @@ def _platform_agent_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCaus
 def _kube_version_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
     """Report an edit to `spec.kubeVersion` as a reason why the lock is stale.
 
-    Nothing is reported if the PlatformAgent's image volume annotation changed too. The lock omits the version
-    while that annotation is set, so the recorded version can change without an edit.
+    Nothing is reported if the PlatformAgent's image volume annotation changed too. Adding that annotation
+    removes the version from the lock, which would otherwise look like an edit to `spec.kubeVersion`.
     """
     previous, volumes = old.image_volumes, new.image_volumes
     if previous.kube_version != volumes.kube_version and old.agent.annotations == new.agent.annotations:

@@ -32,7 +32,7 @@ ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
 """A plugin and its parsed `spec.config`."""
 
 BUILT_IN_PROFILES: Final = (PLATFORM_PROFILE,)
-"""The `targetProfile` values that work even before a cluster is added to kube-agents."""
+"""The `targetProfile` values that always exist. Other profiles are created per managed cluster."""
 
 
 def overlay_key(profile: str) -> str:
@@ -105,9 +105,9 @@ class PullFailure:
 class ImageVolumes:
     """Whether the cluster can mount plugin images as Kubernetes image volumes, and how that was decided.
 
-    `decided_by` is `annotation` if an annotation on the PlatformAgent gave the answer, or `kubeVersion` if
-    the Kubernetes version in `kagent-render.yaml` did. It is `default` if neither did, and image volumes then
-    count as unsupported. `copied` is true if init containers copy the plugins instead.
+    `decided_by` names the source of the answer: the PlatformAgent's `annotation`, the `kubeVersion` in
+    `kagent-render.yaml`, or `default` if neither is usable. By default, image volumes count as unsupported.
+    `copied` is true if init containers copy the plugins instead.
     """
 
     supported: bool

@@ -140,8 +140,8 @@ def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tupl
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
     """Return the plugins that the kube-agents operator renders: those with a valid, unique name.
 
-    Names are compared ignoring case, `-` and `_`. If several plugins then have the same name, the first is
-    kept. A plugin cannot have the name of a built-in one.
+    Names are compared ignoring case, `-` and `_`. If several names match, only the first plugin is kept. A
+    plugin cannot have the name of a built-in one.
     """
     seen: set[str] = set()
     admitted = []
@@ -202,9 +202,9 @@ def plugin_statuses(
 ) -> tuple[PluginStatus, ...]:
     """Compute the status of each plugin that references the agent. `configs` is keyed by plugin name.
 
-    Names are compared ignoring `-` and `_`, and invalid names take part in the comparison, as in the
-    operator. Given the invalid `my-plugin` and the valid `myplugin`, the second therefore gets a duplicate
-    name status, even though it is still rendered.
+    As in the kube-agents operator, the check for duplicate names ignores `-` and `_`, and includes plugins
+    with invalid names. For example, `myplugin` is marked as a duplicate of the invalid `my-plugin`, although
+    `myplugin` is still rendered.
     """
     seen: set[str] = set()
     statuses = []
@@ -266,7 +266,7 @@ def _ready_status(agent: PlatformAgent, plugin: AgentPlugin, config: PluginConfi
 
 
 def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]:
-    """Return a plugin's `status.targetAgents` plus this agent, keeping old entries as the operator does."""
+    """Return a plugin's existing `status.targetAgents` with this agent's name added, as the operator does."""
     known = plugin.target_agents
     return known if agent.name in known else (*known, agent.name)
 

@@ -50,7 +50,7 @@ CAPABILITY_TYPES: Mapping[str, str] = {
     "tokenPassthrough": FLAG,
     "actorJwt": FLAG,
 }
-"""The value type of each capability. All types also accept `true`, `false` and `unproven`."""
+"""The value type of each runtime feature. Any feature can also be `true`, `false` or `unproven`."""
 
 _ALLOWED_MEMBERS: Mapping[str, tuple[str, ...]] = {
     "childTools": ("own", "fewer"),
@@ -62,7 +62,7 @@ _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
 
 CapabilityValue = bool | int | str | tuple[str, ...]
-"""A boolean, a maximum depth, `unproven` or a list of supported items."""
+"""A runtime's support for a feature: a boolean, a maximum depth, `unproven` or a list of items."""
 
 UNPROVEN = "unproven"
 """The value of a capability that has not been tested."""
@@ -84,10 +84,10 @@ def describe_members(capability: str) -> str:
 
 @value_class
 class Capability:
-    """How far a runtime supports one feature, and the evidence for that.
+    """Whether a runtime supports one feature, and a description of the test that showed this.
 
-    The value may be a list, such as the supported model providers. Anything not listed counts as unsupported
-    or, if `others_unproven` is true, as untested.
+    The value may be a list, such as the supported model providers. Items missing from that list count as
+    unsupported, or as untested if `others_unproven` is true.
     """
 
     value: CapabilityValue

@@ -1,7 +1,7 @@
 """Parse capability records, which list a runtime's features, and load the built-in ones from `catalog/`.
 
-A lock contains the digest of the record that it used, so editing a record makes those locks stale. That
-includes edits to the `evidence` strings, which cite tests by name. Do not rename those tests.
+A lock contains the digest of the record that it used, so editing a record makes those locks stale. A record's
+`evidence` strings cite tests by name, so renaming those tests would also make locks stale.
 """
 
 from __future__ import annotations
@@ -122,7 +122,7 @@ def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
 
 
 def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
-    """Parse a list of a runtime's features (a capability record) that does not inherit through `sameAs`.
+    """Parse a capability record (a list of a runtime's features) that has no `sameAs` field.
 
     Raises:
         RecordInvalidError: The document is invalid. Only the first error is reported.
@@ -147,8 +147,8 @@ def read_custom_record(
 ) -> CapabilityRecord:
     """Parse a project's own capability record, which lists the features that a runtime supports.
 
-    With `sameAs`, the record inherits from one in `built_in`. Its digest then also changes whenever that
-    built-in record changes.
+    If the record sets `sameAs`, it inherits the features of the named record in `built_in`. A change to that
+    built-in record then also changes this record's digest.
 
     Raises:
         RecordInvalidError: The document is invalid, or claims a capability without setting
@@ -187,7 +187,7 @@ def _require_transcript(transcript: str | None, capabilities: Mapping[str, Capab
     if transcript is None and any(entry.value not in (False, UNPROVEN) for entry in capabilities.values()):
         raise RecordInvalidError(
             ("spec", "transcript"),
-            "a record that claims a capability must include the digest of its test transcript",
+            "a record that lists a feature as supported must include the digest of its test output",
             "set `spec.transcript`, or mark untested capabilities as `unproven`",
         )
 

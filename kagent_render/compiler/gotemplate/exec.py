@@ -62,12 +62,12 @@ _FUNCTIONS: Final = SHORT_CIRCUITS | frozenset(BUILTINS) | {"include"}
 
 
 _ENTRY_STEPS: Final = 4
-"""The cost of one `range` iteration or template call, relative to a simple node."""
+"""How many steps one `range` iteration or template call counts toward the limit on evaluation steps."""
 _Term = Constant | Nil | Dot | Field | Variable | Chain
 
 
 TemplateContext = Mapping[str, str | tuple[str, ...]]
-"""The fields that a prompt template accesses through `.`."""
+"""The data that a prompt template can read, such as `{{ .Description }}`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -324,7 +324,7 @@ def _range_items(value: Value, variables: int) -> Iterable[tuple[Value, Value]]:
 
 
 class _Missing(Enum):
-    """Marks that no value was piped into a command with `|`. None cannot be used, because it means nil."""
+    """Marks a command that got no value through `|`. None cannot mark this, as it stands for Go's nil."""
 
     MISSING = auto()
 
@@ -423,7 +423,7 @@ class Evaluator:
     def _short_circuit(
         self, dot: Value, word: Function, operands: tuple[Operand, ...], piped: _Piped
     ) -> Step[Value]:
-        """Return the first false value for `and`, the first true value for `or`, or else the last."""
+        """Evaluate `and` or `or`, stopping at the first operand that decides the result, and return it."""
         value: Value = None
         for operand in operands:
             value = yield self._operand(dot, operand)

@@ -286,9 +286,8 @@ class _Formatter:
     def _width(self, flags: Flags, after_index: bool) -> bool:
         """Parse the width of a format directive, such as the `5` in `%5d` or the `*` in `%*d`, into `flags`.
 
-        `after_index` says whether an argument index such as `[2]` precedes the width. It is returned
-        unchanged, unless the width is `*`. In `%[2]*d` the index belongs to the `*`, so the result is
-        False.
+        `after_index` says whether an argument index such as `[2]` precedes the width. Return whether that
+        index is still unused. A `*` uses it up: in `%[2]*d`, argument 2 supplies the width.
         """
         if self._peek() != ord("*"):
             width = self._number(len(self.text))
@@ -345,7 +344,7 @@ class _Formatter:
         return is_number
 
     def _number(self, end: int) -> int | None:
-        """Parse a number in the format string. If it is too large, skip to offset `end` and return None."""
+        """Parse a width, precision or index. If it is too large, move to offset `end` and return None."""
         number: int | None = None
         while self.pos < end and ord("0") <= self.text[self.pos] <= ord("9"):
             if (number or 0) > _TOO_LARGE:
@@ -487,7 +486,7 @@ def _apply_precision(text: bytes, flags: Flags) -> bytes:
 
 
 def _alternate_float_form(digits: str, verb: str, precision: int | None) -> str:
-    """Apply the `#` flag: always include a decimal point and keep trailing zeros."""
+    """Format a float for the `#` flag of `printf`: always include a decimal point and keep trailing zeros."""
     missing = 0
     if verb in "gGx":
         missing = _SHORTEST_DIGITS if precision is None else precision

@@ -1,4 +1,4 @@
-"""The built-in template functions. `exec` implements `and` and `or`, because they short-circuit.
+"""The built-in template functions, except `and` and `or`, which `exec.py` evaluates lazily.
 
 Functions raise `EvaluationError` for arguments that Go would reject.
 """

@@ -325,7 +325,7 @@ class TokenStream:
         return token
 
     def push_back(self, *tokens: Token) -> None:
-        """Put consumed tokens back so that they are read again, starting with the last argument."""
+        """Put consumed tokens back. The last token passed is the next one to be read."""
         self._ahead.extend(tokens)
 
     def expect(self, kind: TokenKind, where: str) -> Token:

@@ -1,7 +1,7 @@
 """Parse a Go template into a syntax tree. Each node records its character offset.
 
-Go allows deeper nesting than Python's recursion limit. Recursive functions here and in `exec` are therefore
-generators: each yields a nested call, and `run_steps` sends back the result.
+Go allows deeper nesting than Python's recursion limit. The recursive functions here and in `exec` are
+therefore generators. Each yields its nested calls to `run_steps`, which sends back the results.
 """
 
 from __future__ import annotations
@@ -170,12 +170,12 @@ Node = Text | Action | Branch | LoopControl | Invoke
 
 
 def is_blank(nodes: tuple[Node, ...]) -> bool:
-    """Return whether a template body is only whitespace, in which case Go allows redefining it."""
+    """Return whether a template's body is only whitespace. Go allows such a template to be redefined."""
     return all(isinstance(node, Text) and not node.text.decode().strip(SPACES) for node in nodes)
 
 
 Step: TypeAlias = Generator[Any, Any, T]
-"""A generator that yields nested steps, receives their results and returns a T."""
+"""A recursive function written as a generator for `run_steps`. It yields nested calls and returns a T."""
 
 
 def run_steps(step: Step[T], too_deep: Callable[[], Exception]) -> T:
@@ -247,7 +247,7 @@ class _Parser:
         yield self._template_body(name, token)
 
     def _template_body(self, name: bytes, token: Token) -> Step[None]:
-        """Parse the body of a `define` or `block`, isolated from enclosing variables and loops."""
+        """Parse the body of a `define` or `block`, which cannot use the variables or loops around it."""
         outer = self._pipelines.scope, self._ranges
         self._pipelines.scope, self._ranges = Scope(None), 0
         nodes, closer = yield self._body(token)

@@ -65,7 +65,7 @@ def decode(text: bytes) -> str:
 
 
 def invalid_byte(character: str) -> int | None:
-    """Return the original byte if `decode` used this character in place of invalid UTF-8, or else None."""
+    """Return the invalid UTF-8 byte that `decode` stored as this character, or None for a normal one."""
     rune = ord(character)
     return rune - 0xDC00 if rune in _BYTE_ESCAPES else None
 

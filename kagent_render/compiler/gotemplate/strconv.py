@@ -149,7 +149,7 @@ def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Overflow:
-    """An integer literal that is too large for `int`. Go reports it only if it is evaluated."""
+    """An integer literal that is too large for Go's `int`. It causes an error only when it is evaluated."""
 
     text: str
 

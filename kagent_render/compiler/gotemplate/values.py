@@ -25,7 +25,7 @@ class Byte:
 
 @dataclass(frozen=True, slots=True)
 class Strings:
-    """A Go `[]string` slice. As in Go, slicing it again can extend it to at most `capacity` items."""
+    """A Go `[]string` slice. `capacity` is Go's `cap()`: the length up to which it can be resliced."""
 
     items: tuple[bytes, ...]
     start: int
@@ -74,7 +74,7 @@ def type_name(value: Value) -> bytes:
     """Return the name of a value's Go type.
 
     Raises:
-        EvaluationError: The value is the template's top-level data, whose type name is internal to kagent.
+        EvaluationError: The value is the top-level `.` object. Its Go type name is private to kagent.
     """
     if isinstance(value, Struct):
         raise EvaluationError("the Go type name of the template's data is not supported")

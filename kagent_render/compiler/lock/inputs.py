@@ -33,8 +33,8 @@ class CompiledPair:
     """A compiled agent, with one ActorTemplate per sandbox unless the target is `kagent/v1`.
 
     `resolved` maps each template's `key` to its resolved model, prompt, tools and skills. `digests` has the
-    spec digest of every object in the project. `compile` builds the runtime configuration. It is called only
-    when its result is needed, so it is often skipped if the agent's output is cached.
+    spec digest of every object in the project. `compile` builds the runtime configuration on first use, so an
+    agent with cached output often avoids that work.
     """
 
     pair: PairRef
@@ -50,7 +50,7 @@ class CompiledPair:
     def fingerprint(self) -> str:
         """A hash of the agent's inputs, which is its key in the render cache.
 
-        It must cover all that affects the agent's files, except the RenderConfig and earlier revisions.
+        The hash must cover every input of the agent's files, except the RenderConfig and earlier revisions.
         """
         harness, record = self.harness, self.record
         inputs = [

@@ -1,7 +1,7 @@
 """Read and write lock files, and compute their revision digests.
 
 Ordinary agents and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
-both. The first format is implemented here, and the second in `agentplugin.lock`.
+both. This module has the format for ordinary agents, and `agentplugin.lock` has the other.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ class LockSection(BaseModel):
 
     @classmethod
     def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
-        """Serialize this section of a lock as a dict, reading each field from `overrides` or `lock`."""
+        """Serialize this lock section as a dict. Values in `overrides` replace the attributes of `lock`."""
         values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
         return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
 
@@ -411,7 +411,7 @@ def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
 def document_revision(spec: Mapping[str, Any]) -> str:
     """Compute the revision digest from the raw `spec` of an agent's lock.
 
-    It covers only the fields that affect how the agent runs. See docs/reference/lock.md.
+    The digest covers only the fields that affect how the agent runs. See docs/reference/lock.md.
     """
     content = {name: spec[name] for name in _REVISION_FIELDS}
     content["templates"] = [_drop_informational(template) for template in spec["templates"]]

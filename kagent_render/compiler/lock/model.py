@@ -68,8 +68,8 @@ class LockedHarness:
 class LockedAgent:
     """The lock's entry for a kagent 1.0 Agent object. `labels` do not affect the revision digest.
 
-    `fields` holds a short digest of each top-level spec field. These digests do not cover the content of an
-    inline template, which the lock lists with the other templates.
+    `fields` holds a short digest of each top-level spec field. An inline template is left out of these
+    digests, because it has its own entry in the lock's list of templates.
     """
 
     api_version: str
@@ -104,7 +104,7 @@ class LockedTemplate:
 
 @value_class
 class LockedBinding:
-    """A sub-agent binding, as recorded in a lock.
+    """A lock's entry for the link from a parent agent to one of its sub-agents.
 
     `boundary` identifies the sandbox that the sub-agent runs in. It is the path of a Dedicated sub-agent,
     such as `reviewer`, or empty for the top agent's sandbox.
@@ -153,7 +153,7 @@ class LockedSkill:
 
 @value_class
 class LockedPluginManifest:
-    """The name and version from the `plugin.json` of an artifact that is a collection of skills."""
+    """The name and version of a plugin (a collection of skills), as given in its `plugin.json`."""
 
     name: str
     version: str | None = None
@@ -171,7 +171,7 @@ class LockedArtifact:
 
 @value_class
 class LockedPin:
-    """The reviewed (pinned) definitions of the tools selected from an MCP server, each as a line of JSON.
+    """A lock's entry for the reviewed definitions of an MCP server's tools. Each is one line of JSON.
 
     `used_by` lists the paths of the agents that select these tools. The runtime uses `digest` to download
     the definitions.
@@ -188,7 +188,7 @@ class LockedHeader:
     """An HTTP header that the egress gateway adds to requests to one host.
 
     Its value is `prefix`, such as `Bearer `, followed by the credential. For a kagent 1.0 Agent, the header
-    is sent to one port only, which `hostname` includes unless it is 443.
+    is sent to one port only, so `hostname` is `host:port`, or just `host` for port 443.
     """
 
     hostname: str
@@ -200,9 +200,8 @@ class LockedHeader:
 class LockedCredential:
     """An environment variable that comes from a Secret key. The Secret's value is never recorded.
 
-    If the Substrate version has an egress gateway, `bindings` lists the hosts and HTTP headers for which
-    that gateway adds the credential to outgoing requests. The Secret of an EgressPolicy has only `bindings`,
-    and its `env` is empty.
+    `bindings` lists the hosts and HTTP headers to which Substrate's egress gateway, if there is one, adds the
+    credential. An EgressPolicy's Secret is used only in headers and has no variable, so its `env` is empty.
     """
 
     boundary: str
@@ -237,7 +236,7 @@ class LockedCapabilities:
 
 @value_class
 class LockedAdapter:
-    """The name and format version of the generator (adapter) of a sandbox's runtime configuration."""
+    """The name and format version of the adapter module that generated a sandbox's runtime configuration."""
 
     name: str
     format: str
@@ -247,7 +246,7 @@ class LockedAdapter:
 class LockedBoundary:
     """A lock's entry for one sandbox, with the name and spec digest of its ActorTemplate.
 
-    On `kagent/v1` both are empty, and `builtin_tools` lists the tools that kagent's own runtime adds.
+    For the target `kagent/v1`, both values are empty, and `builtin_tools` lists the runtime's own tools.
     """
 
     path: str

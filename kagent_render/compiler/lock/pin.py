@@ -151,7 +151,7 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
 
 
 def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
-    """Build a lock entry for each distinct set of pinned tools, from (sub-agent path, server, pin) tuples."""
+    """Build a lock entry for each distinct set of reviewed MCP tool definitions that the agents use."""
     users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
     for path, server, pin in selections:
         users[server, pin.lines].add(path)
@@ -169,7 +169,7 @@ def _setting_digest(value: str | None) -> str:
 def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
     """Yield (field, value) for each RenderConfig field that affects a sandbox.
 
-    The lock records a digest of each one as an input, so that `check` can name an edited setting.
+    The lock records a digest of each value, so that `check` can say which setting was edited.
     """
     harness = bundle.harness
     yield "spec.controller.name", policy.controller_name

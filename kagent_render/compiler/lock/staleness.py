@@ -99,7 +99,7 @@ def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCau
 
 
 def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
-    """Yield the AgentTemplate edits between two locks, once even if a template is bound many times."""
+    """Yield the AgentTemplate edits between two locks. A template that is used twice is reported once."""
     before = {(template.name, template.inline): template for template in old}
     after = {(template.name, template.inline): template for template in new}
     for name, inline in sorted(before.keys() & after.keys()):
@@ -129,8 +129,8 @@ def _spec_causes(
 ) -> Iterator[StaleCause]:
     """Describe each edited spec field of an object, given the field digests from two locks.
 
-    If the object's `apiVersion` changed, compare only the fields in both locks, because API versions can
-    have different fields.
+    If the object's `apiVersion` changed, fields that only one lock has are skipped, because the two API
+    versions may define different fields.
     """
     if not version_changed:
         yield from field_causes(kind, name, old, new)
@@ -162,9 +162,9 @@ def field_causes(
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     """Compare an agent's old and new lock, and yield a cause for each edited input, such as a ModelConfig.
 
-    An object that is in only one lock is skipped, because the edit that added or removed the reference
-    is reported instead. Secrets are the exception: a Secret's manifest is optional, so it can be added
-    or deleted while the reference stays the same.
+    An object that is in only one lock is skipped, because the edit to the object that references it is
+    reported instead. Secrets are not skipped: their manifests are optional, so one can be added or deleted
+    without editing any reference.
     """
     yield from _secret_causes(old, new, "removed")
     yield from _secret_causes(new, old, "added")
@@ -201,8 +201,8 @@ def _pin_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:
     """Report Secret manifests that were added to or removed from the repository.
 
-    These are the Secrets that both locks use as credentials, but whose manifest is recorded in `lock`
-    and not in `other`. `change` is the word for the message: "added" or "removed".
+    A Secret is reported if both locks use it as a credential, but only `lock` records its manifest. `change`
+    is the word for the message: "added" or "removed".
     """
     in_other = {(entry.kind, entry.name) for entry in other.inputs}
     referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}

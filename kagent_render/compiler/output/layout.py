@@ -111,7 +111,7 @@ def temporary_path(path: str) -> str:
 
 
 def temporary_target(path: str) -> str | None:
-    """Return the output path that a temporary file from `temporary_path` was to be renamed to.
+    """Return the final path of a temporary output file. This is the inverse of `temporary_path`.
 
     Return None if `path` is not such a temporary file.
     """

@@ -21,7 +21,7 @@ from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
 """The first line of generated kustomizations and `.gitattributes`.
 
-It distinguishes them from a user's files of the same name, which must not be deleted.
+The line marks a file as generated, so that a user's own file of the same name is never deleted.
 """
 
 # Reviewers read the locks, so only manifests are marked as generated. Union merges keep the namespaces and
@@ -54,9 +54,9 @@ class OutputPlan:
 
 
 def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]:
-    """Return the files in an agent's directory. Without manifests, that is only the lock.
+    """Return the files in an agent's output directory: only the lock, if `manifests` is empty.
 
-    `manifests` is keyed by ActorTemplate name. The kustomization lists them and the lock.
+    `manifests` is keyed by ActorTemplate name. A generated kustomization lists the manifests and the lock.
 
     Raises:
         ValueError: A name cannot be used in a path.
@@ -73,13 +73,13 @@ def plan_output(
 ) -> OutputPlan:
     """Work out all files of the output directory, including the kustomizations and `.gitattributes`.
 
-    The kustomizations omit PlatformAgents, because users add those to their own kustomization.
+    The kustomizations omit PlatformAgents, because users add each one's Component to their own overlay.
 
     Args:
         rendered: Each agent or PlatformAgent that compiled, with the files in its directory.
         kept: Agents and PlatformAgents that failed but have earlier output, which stays in place.
-        locks_only: Whether the target has nothing to deploy. The only kustomization is then an empty one,
-            which stops Flux from applying the locks when it scans a parent directory for manifests.
+        locks_only: Whether the target has nothing to deploy. If so, one empty kustomization is written.
+            Without it, Flux would apply the locks when it scans a parent directory for manifests.
 
     Raises:
         ValueError: A name cannot be used in a path.

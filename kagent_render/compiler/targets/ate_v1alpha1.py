@@ -147,15 +147,12 @@ def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, st
 
 
 def hashed_spec(value: Mapping[str, Any]) -> Any:
-    """Return the part of an object from which its name and its spec digest are computed."""
+    """Return the part of an ActorTemplate manifest that is hashed to compute its name and its digest."""
     return value.get("spec")
 
 
 def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
-    """Return a copy of an ActorTemplate with its protection from Argo CD and Flux pruning reversed.
-
-    The annotations that prevent pruning are removed if present, and added otherwise.
-    """
+    """Return a copy with the annotations that prevent GitOps pruning removed if present, or else added."""
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
     protected = _PROTECTION.keys() <= annotations.keys()

@@ -1,6 +1,6 @@
-"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate 1.0.
+"""Build ActorTemplates for the target `ateapi/v1`, as protobuf JSON for the gRPC API of Substrate 1.0.
 
-That API has no Kubernetes objects, so each message is the `spec` of a PreparedActorTemplate.
+That API does not use Kubernetes objects, so each ActorTemplate is wrapped in a PreparedActorTemplate object.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ _FORMATS = {
         " `-` and are not `atespaces`",
     ),
 }
-"""Substrate's pattern for a setting, with a description for the error's hint."""
+"""The regular expression that Substrate requires each setting to match, with a description for hints."""
 
 STOCK_IMAGE = re.compile(
     r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
@@ -146,7 +146,7 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # 
 def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:  # noqa: ARG001
     """Build the PreparedActorTemplate object whose `spec` is an ActorTemplate message.
 
-    It needs no protection from pruning, because Substrate and kagent-apply keep their own copies.
+    Argo CD and Flux may safely prune this object, because Substrate and kagent-apply keep their own copies.
     """
     namespace, _, _, path = identity
     annotations = delivery_annotations(spec) | ({BINDING_PATH: path} if path else {})
@@ -156,7 +156,7 @@ def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dic
 
 
 def hashed_spec(value: Mapping[str, Any]) -> Any:
-    """Return the ActorTemplate message in an object, without its name and Substrate namespace (atespace)."""
+    """Return the part of a manifest to hash: the ActorTemplate message, without its name and namespace."""
     message = value.get("spec")
     return {key: message[key] for key in message if key != "metadata"} if isinstance(message, dict) else None
 

@@ -67,7 +67,7 @@ class SettingProblem(NamedTuple):
 
 
 class Target(Protocol):
-    """The interface of a module that holds the limits of one target."""
+    """The interface of a module that checks the limits of one target, such as `ateapi/v1`."""
 
     TARGET: str
     """The value of `spec.target` in RenderConfig."""
@@ -76,7 +76,7 @@ class Target(Protocol):
     """Whether containers get placeholders, which the egress gateway replaces with credentials."""
 
     SETTINGS: Mapping[Setting, str]
-    """The field path of each configurable value."""
+    """The path in an ActorTemplate of each configurable value, such as the image."""
 
     RESERVED: Mapping[str, str]
     """Additional variables that a Harness cannot set, each with an explanation."""
@@ -107,17 +107,17 @@ class SubstrateTarget(Target, Protocol):
         ...
 
     def build_object(self, name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
-        """Build the Kubernetes object that contains an ActorTemplate, from the result of `hashed_spec`."""
+        """Wrap an ActorTemplate's `spec`, in the form that `hashed_spec` returns, in a Kubernetes object."""
         ...
 
     def hashed_spec(self, value: Mapping[str, Any]) -> Any:
-        """Return the part of an object from which its name and its spec digest are computed."""
+        """Return the part of an ActorTemplate manifest that is hashed to compute its name and its digest."""
         ...
 
     def toggle_protection(self, value: dict[str, Any]) -> dict[str, Any] | None:
-        """Return the manifest with the annotations that prevent GitOps pruning added or removed.
+        """Return a copy with the annotations that prevent GitOps pruning removed if present, or else added.
 
-        They are removed if present, and added otherwise. Return None if the target has no such annotations.
+        Return None if the target has no such annotations.
         """
         ...
 
@@ -166,7 +166,7 @@ class BuiltManifest:
 
 
 class Manifest:
-    """An ActorTemplate manifest that is built on first access, to save time if the agent is unchanged."""
+    """An ActorTemplate manifest that is built only on first access, because cached agents may not need it."""
 
     def __init__(self, build: Callable[[], BuiltManifest]) -> None:
         self._build = build

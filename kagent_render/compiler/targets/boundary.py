@@ -40,7 +40,7 @@ class CompiledBoundary:
     """A sandbox's configuration that is ready to be written as an ActorTemplate.
 
     `env` is the container's environment in its final order. `bindings` lists the Secrets that the egress
-    gateway adds to request headers, and is empty if the target does not use that gateway.
+    gateway adds to request headers, and is empty if the target has no gateway.
     """
 
     bundle: Bundle
@@ -55,7 +55,7 @@ class CompiledBoundary:
 
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
-    """Return the Harness's command, or else the default: kagent-runtime's command, or () for other images."""
+    """Return the Harness's command. It defaults to kagent-runtime's command, or to () for other images."""
     harness = bundle.harness
     if harness.command or STOCK_IMAGE.search(bundle.image):
         return harness.command
@@ -112,7 +112,7 @@ def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_v1alpha1_command(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report a command line that is missing or too long for the single `command` field of this target."""
+    """Report a missing command, or one with too many arguments for the target `ate.dev/v1alpha1`."""
     command, harness = container_command(bundle), bundle.harness
     if not command:
         yield harness.document.diagnostic(
@@ -178,7 +178,7 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Add a note that a sub-agent's output schema is ignored. It applies only when run as a top agent."""
+    """Add a note for each sub-agent that has an output schema, because only the top agent's is applied."""
     for member in bundle.agent.members():
         if member.path and member.template.output_schema is not None:
             yield member.provenance.document.diagnostic(
@@ -191,7 +191,7 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report tool approvals in a Dedicated agent. Its caller is another agent, so nobody could approve."""
+    """Report tools that need approval in a Dedicated agent, which has no user to ask, only a parent agent."""
     for tool in all_tools(bundle.agent) if bundle.path else ():
         if isinstance(tool, McpTool) and tool.require_approval:
             yield tool.provenance.document.diagnostic(

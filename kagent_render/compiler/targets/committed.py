@@ -1,7 +1,7 @@
-"""Check the form of committed ActorTemplates and egress rules. Importing this module loads protobuf.
+"""Check the structure of committed ActorTemplates and egress rules. Importing this module loads protobuf.
 
-Substrate's limits are not repeated here. The compiler reports the settings that would exceed them, and
-Substrate rejects a file that was written by hand. Errors never quote a value, which could be a credential.
+Substrate's limits are not checked here: the compiler enforces them for rendered files, and Substrate enforces
+them for handwritten ones. Errors never quote a value, which could be a credential.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _Image = Annotated[str, Field(pattern=r"@sha256:[0-9a-f]{64}$")]
 
 
 class MalformedError(ValueError):
-    """A committed resource does not have the form that kagent-render writes."""
+    """A committed resource does not have the structure that kagent-render writes."""
 
 
 class _Model(BaseModel):
@@ -104,9 +104,9 @@ def read_rules(rules: Sequence[Mapping[str, Any]]) -> ateapi_v1_pb2.EgressPolicy
 
 
 def _parse(value: Mapping[str, Any], message: _Parsed) -> _Parsed:
-    """Parse protojson, and accept only the form that protojson writes.
+    """Parse JSON into a protobuf message, and reject it unless the message serializes to the same JSON.
 
-    Another spelling, such as `credential_uri`, would hide a field from the checks that read the JSON.
+    Protobuf accepts `credential_uri` for `credentialUri`, but checks on the JSON would miss that field.
     """
     with suppress(json_format.Error, TypeError, ValueError):  # parsing stops at the field reported below
         json_format.ParseDict(value, message)  # type: ignore[arg-type]
@@ -116,7 +116,7 @@ def _parse(value: Mapping[str, Any], message: _Parsed) -> _Parsed:
 
 
 def _differences(value: Any, written: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """Yield the path of each value that protojson did not write back unchanged."""
+    """Yield the path of each field whose original `value` differs from the JSON that protobuf wrote back."""
     if isinstance(value, list) and isinstance(written, list):
         value, written = dict(enumerate(value)), dict(enumerate(written))
     if isinstance(value, dict) and isinstance(written, dict):

@@ -1,7 +1,7 @@
 """The target `kagent/v1`, for agents that kagent 1.0's controller runs.
 
-The controller reads the source manifests and builds its own ActorTemplates, so the output consists of locks.
-The limits below follow kagent's documentation and source code. See `docs/reference/targets.md`.
+The controller reads the source manifests and builds its own ActorTemplates, so kagent-render writes only
+locks. The limits below follow kagent's documentation and source code. See `docs/reference/targets.md`.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ setting_problem = ateapi_v1.substrate_problem
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """Report an environment or a runtime configuration that is too large for the controller.
 
-    The controller serves the configuration over gRPC, so `documents` are not part of `env`. Their size is an
-    estimate, because the controller uses a slightly different JSON format.
+    `documents` hold the runtime's JSON configuration, which the controller sends over gRPC, not in `env`.
+    Their size is an estimate, because the controller uses a slightly different JSON format.
     """
     names = {variable.name for variable in env}
     added = (EnvVar(name, "") for name in _CONTROLLER_VARIABLES if name not in names)

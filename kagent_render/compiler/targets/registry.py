@@ -17,8 +17,8 @@ def get_target(target: str) -> Target:
 def get_substrate_target(target: str) -> SubstrateTarget:
     """Return the module that builds a target's ActorTemplates. `kagent/v1` has none.
 
-    An unknown name falls back to `ate.dev/v1alpha1`, so that other checks can run after RenderConfig
-    validation has reported it.
+    An unknown name returns the module for `ate.dev/v1alpha1`, so that the remaining checks can still run.
+    RenderConfig validation has already reported the unknown name.
     """
     if target == ateapi_v1.TARGET:
         return ateapi_v1

@@ -34,7 +34,7 @@ from kagent_render.manifests.hub import (
 )
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
-"""Limit on diagnostics per agent. A few templates that all bind each other can produce thousands."""
+"""The maximum number of diagnostics per agent. Cycles among a few templates can produce thousands."""
 
 _MAX_LISTED_VALUES = 3
 """Maximum number of allowed label values to list in a message."""
@@ -157,8 +157,8 @@ def find_candidates(
     """List the declared agents in sorted order, even if their Harness or template is invalid.
 
     A template that sets `spec.harnesses.include` gives one agent per Harness in that list. Any other template
-    gives one agent per Harness in its namespace whose selector matches. kagent 1.0 templates run only if an
-    Agent object uses them.
+    gives one agent per Harness that selects it by label. The exception is a kagent 1.0 template, which runs
+    only if an Agent object uses it.
     """
     invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
     for template in broken:
@@ -254,10 +254,7 @@ def _select_harnesses(
 
 
 class _SelectorIndex:
-    """An index of Harnesses by one label that their selector requires.
-
-    This avoids evaluating every selector against every template.
-    """
+    """An index of Harnesses by required label, which avoids testing every selector on every template."""
 
     def __init__(self, harnesses: Iterable[Harness | BrokenHarness]) -> None:
         self._by_label: defaultdict[tuple[str, str] | None, list[Harness | BrokenHarness]] = defaultdict(list)

@@ -18,7 +18,7 @@ from kagent_render.manifests.hub import AgentBinding, AgentTemplate, Isolation
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"
-"""A name that bindings cannot have, because runtimes use it for the caller in a conversation."""
+"""A name that sub-agents cannot have, because runtimes use it for the caller in a conversation."""
 
 
 @value_class
@@ -52,7 +52,7 @@ def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
 
 
 def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
-    """Report Shared agents that have Shared sub-agents. Only one level is supported."""
+    """Report a Shared sub-agent that has Shared sub-agents of its own, which is not supported."""
     shared: dict[str, AgentNode] = {}
     for node in tree.nodes:
         if node.isolation is Isolation.SHARED:
@@ -73,7 +73,7 @@ def _build_boundary(head: AgentNode) -> Boundary:
 
 
 def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
-    """Yield the descendants of `node`, without descending into Dedicated ones."""
+    """Yield the sub-agents below `node`. Dedicated agents are included, but their sub-agents are not."""
     for child in node.children:
         yield child
         if child.isolation is Isolation.SHARED:
@@ -102,9 +102,9 @@ def fold_name(name: str) -> str:
 
 
 def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
-    """Report invalid and duplicate binding names in a sandbox.
+    """Report sub-agent names that are invalid, or that are used twice in one sandbox.
 
-    Runtimes use binding names as tool names, so Shared and Dedicated bindings must not collide.
+    A runtime exposes each sub-agent as a tool of the same name, whether it is Shared or Dedicated.
     """
     for template in {node.template.key: node.template for node in boundary.nodes}.values():
         for tool, binding in agent_bindings(template):

@@ -70,7 +70,7 @@ def _broken_by_namespace(inventory: Inventory, kind: str) -> dict[str, set[str]]
 
 @value_class
 class AgentNode:
-    """An agent in the tree. A template that is bound twice has two nodes.
+    """An agent or sub-agent in the tree. A template that is used as a sub-agent twice has two nodes.
 
     Attributes:
         path: The binding names from the top agent to this one, joined by `/`. Empty for the top agent.
@@ -136,14 +136,14 @@ class TreeExpansion:
 
 
 def agent_bindings(template: AgentTemplate) -> Iterator[tuple[int, AgentBinding]]:
-    """Yield each agent binding of a template with its index in `spec.tools`."""
+    """Yield each entry of a template's `spec.tools` that adds a sub-agent, with the entry's index."""
     return ((i, tool) for i, tool in enumerate(template.tools) if isinstance(tool, AgentBinding))
 
 
 def build_tree(root: AgentTemplate, namespace: Namespace, agent: Agent | None = None) -> TreeExpansion:
-    """Expand the bindings of `root` recursively, stopping at `MAX_NODES` nodes.
+    """Build the tree of sub-agents below the template `root`, stopping at `MAX_NODES` nodes.
 
-    Bindings that form a cycle or reference a missing or invalid template get no node. Each error is reported
+    A sub-agent is left out if it forms a cycle or its template is missing or invalid. Each error is reported
     once, even if its template appears several times.
     """
     builder = _TreeBuilder(root, namespace)
@@ -213,7 +213,7 @@ def _walk(node: AgentNode) -> Iterator[AgentNode]:
 
 
 def _list_bindings(tree: AgentTree) -> Iterator[tuple[AgentTemplate, int, AgentBinding]]:
-    """Yield the agent bindings of each distinct template in the tree."""
+    """Yield the sub-agent entries in `spec.tools` of each distinct template in the tree."""
     for template in {node.template.key: node.template for node in tree.nodes}.values():
         for tool, binding in agent_bindings(template):
             yield template, tool, binding

@@ -1,7 +1,7 @@
 """Resolve the references of kagent 0.x agents in the same way as the 0.x controller.
 
-The cluster runs these manifests even if the renderer reports errors, so an agent fails only if it cannot be
-read. Any other problem is a warning, and the agent is still locked and reviewed. See
+The cluster runs these manifests whatever the renderer reports, so every readable agent must get a lock and a
+review. Only an unreadable manifest is an error, and other problems are warnings. See
 `docs/reference/targets.md`.
 """
 
@@ -28,7 +28,7 @@ from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 FindService = Callable[[str, str], Document | None]
-"""Returns the Service with a name and namespace."""
+"""A function that looks up a Kubernetes Service by name and namespace."""
 
 
 @value_class
@@ -38,8 +38,8 @@ class Use:
     Attributes:
         referrer: The object that has the reference.
         name: The object's name, as `namespace/name` if it is not in the agent's namespace.
-        definitions: The different manifests of the object, nearest to the agent first. The renderer cannot
-            tell which of them is applied, so all are reviewed. Empty for a Secret or a missing object.
+        definitions: Every distinct manifest of the object, starting with the closest to the agent's file. All
+            are reviewed, because any could be the deployed one. Empty for a Secret or a missing object.
         keys: The keys that are read from a Secret or ConfigMap, or None for all of them.
         pin: The pinned tools that the agent selects from an MCP server.
     """
@@ -70,18 +70,18 @@ class Use:
 
     @property
     def is_deployed(self) -> bool:
-        """Whether the repository deploys the object, so that its manifest shows what the cluster has."""
+        """Whether the repository deploys the object, as opposed to keeping a copy in `.kagent/external/`."""
         return not all(map(is_external, self.definitions))
 
     def data(self, config_map: Document) -> dict[str, Any]:
-        """Return the entries that are read from one definition of a ConfigMap."""
+        """Return the keys and values that the agent reads from the given manifest of this ConfigMap."""
         entries = (as_mapping(config_map.value.get(it)).items() for it in ("data", "binaryData"))
         return {key: it for group in entries for key, it in group if self.keys is None or key in self.keys}
 
 
 @value_class
 class Member:
-    """An agent at one place in the tree of agents that call each other.
+    """One node in the call tree of a kagent 0.x agent: the agent itself, or an agent that it calls.
 
     Attributes:
         path: The sub-agent's path, such as `reviewer/critic`. Empty for the top agent.
@@ -115,9 +115,9 @@ class Member:
 class V0Agent:
     """A kagent 0.x agent and the agents that it calls, in depth-first order.
 
-    These agents have no Harness, so `pair.harness` is the kind in lower case, such as `agent`. If several
-    manifests define an agent differently, a suffix is added to `pair.harness` to say where each definition
-    comes from.
+    These agents have no Harness, so `pair.harness` holds the object's kind in lower case, such as `agent`. If
+    manifests define the same agent in different ways, each definition becomes a separate V0Agent. A suffix on
+    `pair.harness` then says where the definition comes from.
     """
 
     pair: PairRef
@@ -173,14 +173,14 @@ def read_server(document: Document) -> McpServer | None:
 
 
 def decode_as(source: Document, kind: str, namespace: str | None, name: str | None, spec: Any) -> object:
-    """Decode a model or server that is derived from `source`. Return None if it is invalid."""
+    """Validate and decode a model or server `spec` generated from `source`. Return None if it is invalid."""
     metadata = {"name": name, "namespace": namespace}
     value = {"apiVersion": v0.OLD_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
     return decode_document(replace(source, value=value)).resource
 
 
 def _check_agent(agent: Document) -> Iterator[Diagnostic]:
-    """Yield the errors that make an agent unreadable."""
+    """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
     yield from check_readable(agent)
     for field, expected in v0.check_shape(agent.value.get("spec"), v0.AGENT_SHAPE, ("spec",)):
         if expected:
@@ -194,7 +194,7 @@ def _warn(document: Document, reason: Reason, field: FieldPath, message: str, hi
 
 
 def _warn_duplicate(agent: Document, count: int) -> Diagnostic:
-    message = f"{agent.ref.kind} `{agent.ref.name}` has {count} different definitions, and each is locked"
+    message = f"{agent.ref.kind} `{agent.ref.name}` has {count} different definitions; each gets a lock"
     hint = "use one project per environment, or exclude the other files in `spec.sources`"
     return _warn(agent, Reason.DUPLICATE_OBJECT, ("metadata", "name"), message, hint)
 
@@ -214,7 +214,7 @@ def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
 
 
 class _Resolver:
-    """Looks up references. `objects` has the different definitions of each kind, namespace and name."""
+    """Looks up references. `objects` maps (kind, namespace, name) to that object's distinct manifests."""
 
     def __init__(self, documents: Sequence[Document], pins: ToolPins, find_service: FindService) -> None:
         self._find_service = find_service
@@ -230,7 +230,7 @@ class _Resolver:
     def expand(
         self, agent: Document, path: str, name: str, seen: set[Document], diagnostics: list[Diagnostic]
     ) -> Iterator[Member]:
-        """Yield an agent and the agents that it calls. `diagnostics` gets only the first agent's problems."""
+        """Yield an agent and all agents that it calls. Only its own problems are added to `diagnostics`."""
         if agent in seen or any(_check_agent(agent)):
             yield Member(path, name, None)
             return
@@ -287,7 +287,7 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
 
 
 def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
-    """Return an agent's system prompt, and `uses` updated with the keys that the prompt includes.
+    """Return an agent's system prompt, and a copy of `uses` that adds the keys that the prompt includes.
 
     If included text comes from an object outside the repository, the prompt shows the object's name and key
     instead.

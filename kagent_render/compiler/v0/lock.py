@@ -65,7 +65,7 @@ def _digest(value: Any) -> str:
 
 
 def _describe(document: Document) -> list[Any]:
-    """Return the parts of an object to hash. Annotations count, as kagent copies them to ServiceAccounts."""
+    """Return the parts of an object to hash, including annotations: kagent copies them to ServiceAccounts."""
     variables = [it.message for it in check_variables(document)]
     return [document.value.get("spec"), get_field(document.value, "metadata", "annotations"), variables]
 
@@ -102,7 +102,7 @@ def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
 
 
 def pin_skills(member: Member) -> Iterator[LockedArtifact]:
-    """List an agent's skills as they are written. kagent 0.x downloads them when a pod starts."""
+    """List a kagent 0.x agent's skills for its lock, without downloading them or computing digests."""
     for field, name, skill in v0.list_skills(member.document) if member.document else ():
         source: dict[str, Any] = {"oci": skill}
         if field[2] == "gitRefs":

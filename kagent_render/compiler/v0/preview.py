@@ -36,7 +36,7 @@ _CHART_MODEL: Final = {
 
 
 def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inventory, list[Diagnostic]]:
-    """Add an AgentTemplate for each Declarative agent, with Dedicated sub-agents as in kagent 0.x.
+    """Add an AgentTemplate for each kagent 0.x agent of type Declarative. Sub-agents become Dedicated.
 
     Return the updated objects, and a warning for each feature that is unavailable in a local run.
     """
@@ -64,7 +64,7 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
                 tools += builder.bind_server(use)
             elif (namespace, use.name) in needs_approval:
                 builder.warn(
-                    use.referrer, use.field, f"`{use.name}`, which cannot ask for approval through its caller"
+                    use.referrer, use.field, f"the sub-agent `{use.name}`, whose tools need approval"
                 )
             elif child := runnable.get((namespace, use.name)):
                 tools.append(
@@ -86,7 +86,7 @@ class _Builder:
         self.diagnostics: list[Diagnostic] = []
 
     def warn(self, agent: Document, field: FieldPath, what: str) -> None:
-        """Report something that the agent has in the cluster, but not in a local run."""
+        """Warn that a feature of the agent works in the cluster but is left out of a local run."""
         message, hint = (
             f"this local run leaves out {what}",
             "to try it, deploy the agent to a cluster with kagent",
@@ -98,7 +98,7 @@ class _Builder:
         )
 
     def bind_server(self, use: Use) -> Iterator[McpBinding]:
-        """Add a `tools` entry's MCP server. Yield a separate binding for the tools that need approval."""
+        """Add a `tools` entry's MCP server and yield its tool lists, split by whether they need approval."""
         spec = None
         for found in use.definitions[:1]:
             host = f"{found.ref.name}.{found.ref.namespace}{SERVICE_SUFFIX}"

@@ -52,7 +52,7 @@ class OciError(RenderError):
 
     @property
     def is_content_error(self) -> bool:
-        """Whether the content is corrupt, unsafe or too large, so that trying another mirror is pointless."""
+        """Whether the image's content is corrupt, unsafe or too large. Another mirror would not help."""
         return self.reason not in {Reason.ARTIFACT_FETCH_FAILED, Reason.ARTIFACT_NOT_FOUND}
 
     @property

@@ -128,8 +128,8 @@ def _malformed_error(problem: str) -> OciError:
 class Endpoint:
     """A repository on a registry or mirror.
 
-    `insecure_hosts` lists the hosts that may be contacted over plain HTTP. It is empty if the endpoint uses
-    HTTPS, so a redirect can never downgrade the connection.
+    `insecure_hosts` lists the hosts that may be contacted over plain HTTP. The list is empty if the endpoint
+    uses HTTPS, so that a redirect can never lead from HTTPS to HTTP.
     """
 
     host: str

@@ -109,7 +109,7 @@ def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
 
 
 def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
-    """Return the plugin files that a lock's digest covers: `plugin.json` and the selected skills."""
+    """Return the plugin's files that are hashed for the lock: `plugin.json` and the selected skills."""
     return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
 
 

@@ -35,7 +35,7 @@ _MAX_FRONT_MATTER_LENGTH: Final = 1 << 16
 
 _MAX_YAML_DEPTH: Final = 20
 _RESERVED_SCALARS: Final = ("<<", "=")
-"""The YAML 1.1 merge and value keys, which must be quoted to be used as strings."""
+"""The YAML 1.1 keys `<<` and `=`, which must be quoted to be used as strings."""
 
 _YAML_1_2_SUBSTITUTES: Final = {0x85: "\u2003", 0x2028: "\u2003", 0x2029: "\u2003", 0xFEFF: "\ufffd"}
 """Replacements for characters that are special to PyYAML (YAML 1.1) but ordinary in YAML 1.2."""

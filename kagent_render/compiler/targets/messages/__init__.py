@@ -15,7 +15,7 @@ SERVICE: Final = "substrate.ateapi.v1.Control"
 """The name of Substrate's gRPC service since version 1.0."""
 
 JUNE_SERVICE: Final = "ateapi.Control"
-"""The name of Substrate's gRPC service in June 2026. Later pre-releases kept it but changed the messages."""
+"""The name of Substrate's gRPC service in June 2026. Later pre-releases use this name with other messages."""
 
 
 def call_path(method: str, request: Message) -> str:
