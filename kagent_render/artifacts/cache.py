@@ -4,8 +4,8 @@ Each artifact is a directory that is named after a hash of its source. The files
 `sha256-<hex>/`, and their digest is in `entry.json`. The directory is renamed into place when complete and
 never changes, so no locking is needed.
 
-Every read verifies the digest. Corruption is reported as an error, because downloading the artifact again
-could hide tampering.
+Every read verifies the digest. A corrupt entry is reported as an error. Silently downloading it again could
+hide tampering.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class NoCache:
 
 
 class DiskCache:
-    """A disk cache of downloaded artifacts. The caller checks that the parent of `directory` is private."""
+    """A disk cache of artifacts. The caller must check that no other user can write to `directory.parent`."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory

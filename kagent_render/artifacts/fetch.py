@@ -61,7 +61,7 @@ class Fetcher(Protocol):
 
 
 class ArtifactStore(Protocol):
-    """A read-only collection of vendored artifacts."""
+    """Read access to vendored artifacts, which are copies that are committed to the repository."""
 
     def get(self, source: ArtifactSource) -> Package | None:
         """Return an artifact's vendored files, or None. Raises ArtifactError if they were modified."""
@@ -123,7 +123,7 @@ def resolve_sources(
 def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
     """Return an artifact from the vendored store, the local repository or the cache, or else None.
 
-    If the copy is corrupt, return an ArtifactError so that a new download does not hide the problem.
+    A corrupt copy yields an ArtifactError instead of None, so that no new download hides the corruption.
     """
     try:
         vendored = options.store.get(source)

@@ -45,7 +45,7 @@ class OwnRepository:
         return None
 
     def unpushed_tip(self, branch: str) -> str | None:
-        """Return the last commit of a local branch if no remote has it yet."""
+        """Return the last commit of a local branch, or None if that commit has already been pushed."""
         from kagent_render.sources.git.command import GitRunner
 
         arguments = "rev-list", "-1", f"refs/heads/{branch}", "--not", "--remotes", "--"

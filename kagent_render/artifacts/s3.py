@@ -232,7 +232,7 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts, 
 def _disable_redirects(context: dict[str, Any], **_: object) -> None:
     """Mark the request as already redirected, so that botocore does not try another region.
 
-    Following the redirect would hide a wrong region in the manifest, and the rendered output would then point
+    With a redirect, a wrong region in the manifest would go unnoticed. The rendered output would then send
     agents to the wrong S3 host.
     """
     context.setdefault("s3_redirect", {})["redirected"] = True
@@ -253,7 +253,7 @@ def _send_with_error_limit(send: Callable[[Any], Any], request: Any, **_: object
 
 
 def _request_error(error: Exception, origin: S3Source) -> ArtifactError:
-    """Report a request that got no answer. The exception's text is left out, because it may have secrets."""
+    """Create the error for a request that got no response. `error`'s text may have secrets and is omitted."""
     from botocore import exceptions
 
     if isinstance(error, (TimeoutError, exceptions.ConnectTimeoutError, exceptions.ReadTimeoutError)):

@@ -1,4 +1,4 @@
-"""Read the vendored store, which keeps artifacts as plain files in the repository.
+"""Read the vendored store: the copies of artifacts that are committed to the repository as plain files.
 
 `.kagent/artifacts/index.yaml` maps each source to a tree digest, and `.kagent/artifacts/sha256-<hex>/`
 contains the files. The digest is verified on every read. `pipeline.vendor` writes the store.
@@ -31,7 +31,7 @@ INDEX_NAME: Final = "index.yaml"
 INDEX_PATH: Final = f"{STORE_DIRECTORY}/{INDEX_NAME}"
 ATTRIBUTES_NAME: Final = ".gitattributes"
 ATTRIBUTES: Final = b"* -text -filter -ident -working-tree-encoding linguist-vendored\n"
-"""Disables every Git conversion that could change the bytes of a vendored file."""
+"""The store's `.gitattributes`. It stops Git from altering vendored files, such as their line endings."""
 
 # `eol` and `crlf` have no effect under the store's `-text`, but `!text` resets it. See gitattributes(5).
 _CONVERTING: Final = ("text", "!text", "ident")
@@ -247,9 +247,9 @@ def _index_error(problem: str) -> ArtifactError:
 def restore_modes(package: Package, digest: str) -> Package | None:
     """Return a vendored artifact's files with their lost executable bits restored, or None on failure.
 
-    By default, Argo CD resets file modes before it runs a plugin such as kagent-render. This function tries
-    a few guesses at which files were executable. `digest` covers file modes, so only a correct guess
-    matches it.
+    By default, Argo CD resets file modes before it runs a plugin such as kagent-render. This function guesses
+    which files were executable, and accepts a guess only if the result matches `digest`, which includes file
+    modes.
     """
     for is_executable in _MODE_GUESSES:
         files = {path: replace(file, executable=is_executable(file)) for path, file in package.files.items()}
@@ -281,8 +281,8 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
 def find_converting_line(attributes: bytes) -> int | None:
     """Return the number of the first `.gitattributes` line that lets Git rewrite file content.
 
-    For example, `* text=auto` converts line endings, which would change a vendored artifact's digest. The
-    line's file pattern is not checked against the artifact's files.
+    For example, `* text=auto` converts line endings, which would change a vendored artifact's digest. A line
+    counts even if its pattern matches no file in the artifact.
     """
     for number, line in enumerate(attributes.decode(errors="replace").split("\n"), 1):
         pattern, *words = line.split() or [""]

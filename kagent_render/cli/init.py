@@ -36,7 +36,7 @@ TARGETS = {
 """The description of each target. The first one is the default."""
 
 _ATTRIBUTES = "rendered/.gitattributes"
-"""The file that tells Git which output is generated and how to merge it. `render` updates it."""
+"""The `.gitattributes` file, which marks the output as generated and tells Git how to merge it."""
 
 
 @click.command()

@@ -79,7 +79,7 @@ def render_roots(
 ) -> tuple[list[RootReport], bool]:
     """Render the projects at the PATH argument, and return `(reports, stopped)`.
 
-    `stopped` is true if no project was written, because one failed and `keep_going` was not set.
+    `stopped` is true if nothing was written, because a project failed and `keep_going` was not set.
     """
     from kagent_render.project import open_projects  # deferred to keep `--help` fast
 
@@ -118,7 +118,7 @@ def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: b
 
 
 def _is_untouched(report: RootReport, *, stopped: bool) -> bool:
-    """Return True if an error prevented the project from being written."""
+    """Return True if an error prevented the project's output from being written."""
     return stopped or (_has_failed(report) and not report.changed and not report.unstaged)
 
 

@@ -232,7 +232,7 @@ def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnos
 
 
 def print_project_heading(report: RootReport, options: CliOptions, *, named: bool) -> None:
-    """Print a project's name before its diagnostics, because paths in hints are relative to the project.
+    """Print the project's directory as a heading, because the paths in its hints are relative to it.
 
     The project in the current directory gets a heading only if `named` is true.
     """

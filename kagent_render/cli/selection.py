@@ -37,12 +37,12 @@ class Selection:
 
     @property
     def title(self) -> str:
-        """The name that distinguishes the project from the others."""
+        """The project's display name, used as a heading when several projects are shown."""
         return self.root.assumed or os.path.relpath(self.root.directory)
 
     @property
     def report(self) -> RootReport:
-        """The errors of the project and of the selected agents, and the warnings about omitted agents."""
+        """The errors of the project and the selected agents, plus warnings about uncompiled agents."""
         general = (item for item in self.preparation.all_diagnostics if item.pair is None)
         own = (item for it in self.preparation.outcomes if it.pair in self.agents for item in it.diagnostics)
         errors = deduplicate(

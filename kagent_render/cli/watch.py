@@ -124,8 +124,8 @@ class _WatchSession:
     def directories(self) -> dict[Path, int | None]:
         """Return the directories to watch: the project at PATH, and any others that its builds read.
 
-        The values are inode numbers, or None for a missing directory. If an inode changes, the directory was
-        replaced and must be watched again.
+        The result maps each directory to its inode number, or to None if it is missing. A changed inode means
+        that the directory was replaced and needs a new watch.
         """
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
         wanted = {*(above or [self._options.path]), *self._build_directories}

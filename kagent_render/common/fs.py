@@ -278,7 +278,7 @@ class OutputError(RenderError):
 
 
 class OutputBlockedError(OutputError):
-    """A path cannot be written, because a symlink or something else that was not rendered is in the way."""
+    """A path cannot be written, because a symlink or a file not created by kagent-render is in the way."""
 
 
 class OutputReader(Protocol):

@@ -33,7 +33,7 @@ class Timeouts:
         read: Timeout for one socket read.
         headers: Time to receive response headers, including redirects.
         body: Total time to download one artifact.
-        retry_window: Time after which no request to a registry is retried. Zero also disables S3 retries.
+        retry_window: How long to keep retrying requests to a registry. Zero also disables S3 retries.
         retry_delay: Delay before the first retry.
     """
 

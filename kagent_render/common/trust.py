@@ -27,8 +27,8 @@ _DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
 def parse_origin(url: str) -> str | None:
     """Return a URL's lowercase `scheme://host[:port]`, omitting the scheme's default port.
 
-    Return None unless the URL is HTTP(S) with a plain ASCII host and no user name. HTTP clients can
-    disagree about which host other URLs refer to.
+    Return None unless the URL is HTTP(S) with a plain ASCII host and no user name. For any other URL, two
+    HTTP clients may disagree about which host it names.
     """
     match = _ORIGIN.match(url)
     if match is None:

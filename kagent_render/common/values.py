@@ -1,7 +1,7 @@
 """A decorator for read-only dataclasses that keeps startup fast.
 
-`@dataclass(frozen=True)` compiles six methods for each class on every start, and Python does not cache
-their bytecode. `check` loads over 200 such classes, which took a sixth of its time.
+`@dataclass(frozen=True)` compiles six methods for each class on every start, and Python does not cache their
+bytecode. `check` loads over 200 dataclasses, and compiling their methods took a sixth of its run time.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ def value_class(cls: type[T]) -> type[T]:
     """Turn a class into a slotted dataclass that is compared and hashed by its fields.
 
     This is like `@dataclass(frozen=True, slots=True)`, but about four times faster to define and to
-    instantiate. Assigning to a field is a mypy error but succeeds at run time, so use a frozen
-    dataclass for the types of the public API.
+    instantiate. Only mypy rejects assignment to a field; nothing does at run time. Types in the public API
+    should therefore be real frozen dataclasses.
     """
     result = dataclass(slots=True, eq=False, repr=False)(cls)
     for name, method in _value_methods(result).items():

@@ -47,8 +47,8 @@ class PluginParameters:
 def discover_roots(path: Path) -> list[str]:
     """Return the projects that the plugin would deploy for an application at `path`, relative to `path`.
 
-    An empty list tells Argo CD not to use this plugin. Using it for an unrelated application would prune that
-    application's objects, so the list is empty if `path` is not itself a project and:
+    An empty list tells Argo CD not to use this plugin. For an unrelated application, Argo CD would prune
+    every object that the plugin does not print. So the list is empty if `path` is not a project and:
 
     - has a kustomization or a Helm chart,
     - is inside a project but has no agent manifests, or
@@ -164,7 +164,7 @@ def resolve_directory(path: Path, parameters: PluginParameters) -> Path:
 def find_top(path: Path, environment: Mapping[str, str]) -> Path:
     """Return the top of the repository copy that contains the Application's directory, `path`.
 
-    Argo CD may leave `.git` out of the copy, but it passes the Application's path within the repository.
+    Argo CD may omit `.git` from the copy, so this uses the repository-relative path that Argo CD passes.
     """
     parts, source = (
         path.resolve().parts,

@@ -190,7 +190,7 @@ class LocalBranch:
     def check_not_checked_out(self) -> None:
         """Raise BranchError if the branch is checked out in any working tree.
 
-        `kagent-render commit` moves the branch without updating checked-out files.
+        `kagent-render commit` only moves the ref, so a checkout of the branch would become outdated.
         """
         for path in self._find_checkouts():
             raise BranchError(
@@ -383,8 +383,8 @@ def _open_source(options: RunOptions) -> SourceCommit:
 class _BranchPublisher:
     """Renders and commits the output for one `CommitRequest`.
 
-    If another process updates the branch first, the output is rendered again before retrying, because the
-    locks on the branch pin artifacts and plugin images.
+    If another process updates the branch first, the retry renders again. Rendering reads artifact and image
+    digests from the locks on the branch, and those locks may have changed.
     """
 
     def __init__(
@@ -480,7 +480,7 @@ class _BranchPublisher:
     def _is_superseded(self, parent: str) -> bool:
         """Return whether the output branch, at commit `parent`, was rendered from newer sources.
 
-        Newer means a descendant of the source commit that is being rendered now.
+        Sources are newer if their commit descends from the commit that is being rendered now.
         """
         log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
         later = self._git.run("log", "-1", "--no-show-signature", log_format, parent).text

@@ -1,8 +1,8 @@
-"""Work out the file changes that bring the branch of rendered output up to date with a source commit.
+"""Work out how the output branch must change to hold the rendered output of a source commit.
 
 For each project, the branch has the output directory, the vendored skills and a copy of the configuration.
-The copied configurations record which directories `commit` manages, so it can find the output of a project
-that was moved or deleted.
+The copies record where each project's output is, so that `commit` can still find that output after the
+project is moved or deleted.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class SourceCommit:
     selected_path: str
 
     def owns(self, project: str) -> bool:
-        """Return whether a project directory is being rendered, or is selected by PATH and was deleted."""
+        """Return whether `project` is being rendered, or was deleted from within the selected path."""
         if any(root.repo_path == project for root in self.roots):
             return True
         outer, inner = sorted((project, self.selected_path), key=len)
@@ -178,7 +178,7 @@ def _plan_project(
 
 
 def _check_not_emptied(runs: Mapping[str, RootRun], abandoned: Mapping[str, Comparison]) -> None:
-    """Raise an error if a directory would lose all its agents, unless they move to another directory."""
+    """Raise an error if an output directory would lose all its agents, unless they move to another one."""
     for directory, run in runs.items():
         if removes_everything(run.plan, run.drift.comparison):
             raise empty_output_error(directory, "commit")

@@ -94,7 +94,7 @@ class Survey:
     def target(self) -> str:
         """The `spec.target` to propose: `kagent/v1` or `kagent/v0` to match the agents, or `ateapi/v1`.
 
-        kagent's controller cannot run `kagent.dev` Harnesses, so a directory that has one gets `ateapi/v1`.
+        A directory with a `kagent.dev` Harness gets `ateapi/v1`, because kagent's controller cannot run one.
         """
         kinds = {(it.ref.group, it.ref.kind) for it in self.objects} | self.chart_agents
         if (OLD_GROUP, "Harness") in kinds:
@@ -105,7 +105,7 @@ class Survey:
 
     @cached_property
     def environments(self) -> dict[str, list[EntryPoint]]:
-        """The entry points of each project to create, by its directory. "" is the surveyed directory.
+        """Maps the directory of each project to create to its entry points. "" is the surveyed directory.
 
         Entry points that define the same object differently go into separate projects. All other entry
         points go into every project, because they may define shared models or servers.
@@ -131,8 +131,8 @@ class Survey:
     def separate_directories(self) -> list[str]:
         """The directories of plain manifests that need a project of their own.
 
-        A directory is listed if it and another directory both define an object that an agent uses. If there
-        are several environments, it is also listed if it has an agent that no entry point builds.
+        A directory is listed if an object that an agent uses is defined both there and in another directory.
+        With several environments, a directory is also listed if it has an agent that no entry point builds.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
         built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
@@ -174,8 +174,8 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
 def assume_roots(options: RunOptions) -> list[Root]:
     """Open `options.path` with the configurations that `init` would write. Return [] if it has no agents.
 
-    kagent 0.x agents always go into a single project, where each environment's definition counts as a
-    separate agent. This keeps an agent's name stable if a change makes two environments differ.
+    All kagent 0.x agents go into one project, in which each environment's copy of an agent counts as a
+    separate agent. An agent therefore keeps its name in the review when its environments start to differ.
     """
     survey = _survey(options) if options.path.is_dir() or options.revision else None
     if survey is None:
@@ -234,7 +234,7 @@ def _survey(options: RunOptions) -> Survey | None:
 
 
 def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
-    """Return the `spec.entrypoints` for a directory that Flux or Argo CD objects outside it deploy.
+    """Return the `spec.entrypoints` for a directory that is deployed by Flux or Argo CD objects outside it.
 
     The result has those Flux and Argo CD objects, plus any local entry points that they do not deploy.
     """
@@ -396,9 +396,9 @@ def _is_agent(document: Document) -> bool:
 def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
     """Merge each entry point with the Flux Kustomizations and Argo CD Applications that it deploys.
 
-    A parent can pass patches and variables to its children, so the configuration must list the parent.
-    However, children that conflict with each other are yielded separately. In `entrypoints`, children must
-    directly follow their parent.
+    The configuration must list the parent, because a parent can pass patches and variables to its children.
+    Children that define the same object differently are yielded separately instead. In `entrypoints`,
+    children must directly follow their parent.
     """
     families: list[list[EntryPoint]] = []
     for entry in entrypoints:

@@ -1,4 +1,4 @@
-"""Check Helm templates before a migration. They are not valid YAML, and values may disable some objects."""
+"""Check Helm templates before a migration. A template is not valid YAML, so it cannot be edited in place."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MARKER: Final = "kagent-migrate-offset-"
 
 
 def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
-    """Return whether a Helm template has only the kinds in `objects`, and includes no other templates."""
+    """Return whether a Helm template defines only kinds in `objects`, and includes no other template."""
     kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
     includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
     return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
@@ -29,8 +29,8 @@ def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
 def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Path, list[str]]:
     """Describe the objects that each template defines but that the current Helm values disable.
 
-    Replacing the template with its output would delete them. Counting objects is not enough, because a loop
-    can output extra ones, so the charts are built with a marker field in each object.
+    Replacing the template with its output would delete those objects. To find them, the chart is built with a
+    marker field added to each object. Counting objects would not work, because a loop can output extra ones.
     """
     workspace = Workspace(roots[0])
     for path in templates:
@@ -67,7 +67,7 @@ def check_leftover_agents(
 ) -> Iterator[Diagnostic]:
     """Warn about the 0.x agents in the repository's Helm templates, except for the templates in `reported`.
 
-    `root` must read the edited files.
+    `root` must show the files as they will be after the migration.
     """
     checkout = root.checkout
     skipped = {path.resolve() for path in reported}

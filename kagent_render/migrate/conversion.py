@@ -1,4 +1,4 @@
-"""Decide how each object is converted, and what every entry point must deploy afterwards."""
+"""Decide how to convert each 0.x object, and which objects each build must produce after the migration."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Converted:
     Attributes:
         converter: Rewrites the object's manifest and the patches that apply to it.
         generated: New objects, such as a Harness, to write after the object in the same file.
-        expected: What must be deployed afterwards. `plan.py` checks the edited files against this.
+        expected: The objects that the edited files must produce when built. `plan.py` verifies this.
     """
 
     converter: Converter
@@ -71,7 +71,7 @@ class Conversion:
 
     Attributes:
         converted: The objects to rewrite.
-        findings: Each object's errors and `MigrationLossy` warnings, with the build that has the problem.
+        findings: Each object's errors and `MigrationLossy` warnings, each with the build that it occurs in.
     """
 
     def __init__(
@@ -105,16 +105,16 @@ class Conversion:
                 self.findings[source] += [(source.builds[0], it) for it in error.diagnostics]
 
     def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
-        """Return the sort key for converting Agents. Later Agents reuse objects generated for earlier ones.
+        """Return the sort key that decides in which order Agents are converted.
 
-        Agents in a base come first, so that an Agent in an overlay can use the base's Harness. Copies of one
-        Agent come one after another, so that they have the same objects to choose from.
+        An Agent can reuse objects, such as a Harness, that were generated for earlier Agents. So Agents in a
+        kustomize base come first, and Agents with the same name in different files stay adjacent.
         """
         places = len(self._list_places(agent))
         return is_external(agent.written), -places, str(agent.ref.name) if places > len(agent.builds) else ""
 
     def _list_places(self, agent: SourceObject) -> set[object]:
-        """Return where an Agent and its copies are deployed, as `Build.place` keys.
+        """Return the `Build.place` of every deployment of an Agent or of a copy of that Agent.
 
         A copy is an Agent with the same name in another file, as in a repository with one file per cluster.
         """
@@ -167,7 +167,7 @@ class Conversion:
                 yield blocked(agent, it.field, f"it uses {it.kind} `{it.name}`, {problem[0]}", problem[1])
 
     def _check_target(self, source: SourceObject, used: Document, *, is_self: bool) -> tuple[str, str] | None:
-        """Return a problem and a hint if a converted Agent cannot refer to `used`, or else None."""
+        """Return a problem and a hint if the Agent `source` cannot refer to `used` in 1.0, or else None."""
         if used.ref.kind in _DEPENDENCIES and used.ref.api_version.endswith("v1alpha1"):
             return "which is `v1alpha1`", "rewrite that object as `kagent.dev/v1alpha2` first"
         if used.ref.kind in _DEPENDENCIES and not isinstance(used.value.get("spec"), dict):
@@ -230,7 +230,7 @@ class Conversion:
         return result
 
     def _read_tools(self, build: Build, converter: AgentConverter) -> None:
-        """Register an Agent's sub-agents with `converter`."""
+        """Tell `converter` which other Agents the Agent calls as tools, since they become sub-agents."""
         for tool in get_list(build.document.value, *DECLARATIVE, "tools"):
             name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
             if namespace and namespace != build.document.ref.namespace:
@@ -243,8 +243,8 @@ class Conversion:
     def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
         """Yield the EgressPolicy, ModelConfigs and RemoteMCPServers that must be generated for an Agent.
 
-        Each item is `((kind, replaces, preferred name), spec)`. For the meaning of `replaces`, see
-        `AgentConverter.names`.
+        Each item is `((kind, replaces, preferred name), spec)`. `replaces` identifies the 0.x model or server
+        that the new object stands in for; see `AgentConverter.names`.
         """
         agent = build.document
         if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
@@ -294,8 +294,8 @@ class Conversion:
         """Generate an object for the Agent `source`, add it to `result`, and return the object's name.
 
         `specs` has the spec that the object needs in each build of the Agent. The object gets the first free
-        name in `names`, or else a numbered one. An object that was generated earlier is reused instead if it
-        has the right spec in all of these builds and is deployed wherever a copy of the Agent is.
+        name in `names`, or else a numbered one. An object generated for an earlier Agent is reused if it has
+        the same specs and is deployed everywhere that this Agent is.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
         copies = self._list_places(source) - {it.place for it in source.builds}
@@ -333,12 +333,12 @@ class Conversion:
 
 
 def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
-    """Return the deployed version of an object that overlays change least, to write into the base."""
+    """Return the build in which overlays change the object least. That version is written to the base."""
     written = set(walk_fields(source.written.value))
     return min(builds, key=lambda it: len(written.symmetric_difference(walk_fields(it.document.value))))
 
 
 def _list_references(agent: Document) -> Iterator[Reference]:
-    """Yield the objects that an agent uses, except for agents in other namespaces, which are dropped."""
+    """Yield an Agent's references to other objects, except for calls to agents in other namespaces."""
     local = (None, agent.ref.namespace)
     return (it for it in list_references(agent) if "agent" not in it.field or it.namespace in local)

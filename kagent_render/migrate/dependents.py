@@ -129,10 +129,10 @@ def _may_equal(written: object, deployed: str | None) -> bool:
 
 
 class UnbuiltUsers:
-    """Finds kustomizations and Flux or Argo CD objects that use an edited file but that no project builds.
+    """Finds kustomizations and Flux or Argo CD objects that use an edited file, but belong to no project.
 
-    Their patches are not converted, so they would fail or silently stop matching. Paths are relative to the
-    repository, except for the absolute paths in `edited`.
+    The migration does not convert their patches, which could then fail or silently stop matching. Paths are
+    relative to the repository, except for the absolute paths in `edited`.
     """
 
     def __init__(self, root: Root, catalog: Catalog, edited: Collection[Path]) -> None:
@@ -144,7 +144,7 @@ class UnbuiltUsers:
         self._built = {self._locate(path) for unit in catalog.units for path in unit.inputs}
 
     def check(self) -> Iterator[Diagnostic]:
-        """Report each such file as an error, or as a warning if a project's `spec.sources` excludes it."""
+        """Report each unmigrated build that uses an edited file. Excluded builds get only a warning."""
         finder = self._finder
         found = (it for path in finder.manifests if path not in self._built for it in finder.candidates(path))
         users = [it for it in found if self._is_local(it) and finder.reach(it) & self._edited]
@@ -163,7 +163,7 @@ class UnbuiltUsers:
         return is_complete and not self._finder.is_foreign(candidate)
 
     def _find_included(self, user: Candidate, users: Sequence[Candidate]) -> set[str]:
-        """Return the files that the build `user` gets from another overlay, which is checked separately."""
+        """Return the files that the build `user` includes via another overlay, which gets its own check."""
         inputs, included = user.plan.inputs, set[str]()
         for other in users:
             if other is not user and not other.deployer and other.path in inputs:
@@ -179,7 +179,7 @@ class UnbuiltUsers:
         return included
 
     def _changes_objects(self, user: Candidate, own: set[str]) -> bool:
-        """Return whether the files in `own` make the build `user` rename, patch or add 0.x objects."""
+        """Return whether the build `user` renames, patches or adds 0.x objects through the files in `own`."""
         plan, read = user.plan, self._checkout.documents
         if any(it.ref.api_version == OLD_VERSION for path in own - self._built for it in read(path)):
             return True

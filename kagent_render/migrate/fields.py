@@ -58,7 +58,7 @@ _TEMPLATE_ACTION: Final = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 
 
 def server_key(tool: Any) -> str:
-    """Return a key that is equal for two tool entries if they can use the same RemoteMCPServer."""
+    """Return a key for an entry of `tools`. Entries with equal keys can share one RemoteMCPServer."""
     server = [get_field(tool, "mcpServer", key) for key in ("kind", "namespace", "name")]
     return json.dumps([server, get_list(tool, "headersFrom")], sort_keys=True, default=str)
 
@@ -117,9 +117,8 @@ class AgentConverter(Converter):
 
     Attributes:
         templated: Whether the system prompt is a Go template.
-        names: The names of the objects that were generated for this Agent, by `(kind, replaces)`.
-            `replaces` is the old name for a ModelConfig, the tool's `server_key` for a RemoteMCPServer,
-            and "" for a Harness or EgressPolicy.
+        names: The names of the objects generated for this Agent, keyed by `(kind, replaces)`. `replaces` is
+            the old ModelConfig's name, the `server_key` of an MCP tool, or "" for a Harness or EgressPolicy.
         children: The description of each Agent that can be bound as a sub-agent, by name.
         foreign_namespaces: Other namespaces in which the Agent calls agents. Those tools are dropped.
         skills: The Agent's skills, in the 1.0 format.
@@ -132,7 +131,7 @@ class AgentConverter(Converter):
     skills: list[Any] = field(default_factory=list)
 
     def move(self, path: FieldPath) -> FieldPath | None:
-        """Return the path that a field has after the conversion, or None if it is not in the template."""
+        """Return a field's path after the conversion, or None if the field does not go into the template."""
         if len(path) < 2 or path[0] != "spec":
             return path
         target = _TEMPLATE_FIELDS.get(".".join(str(step) for step in path[1:] if not _is_index(step)))
@@ -189,10 +188,10 @@ class AgentConverter(Converter):
         return self.names.get(("ModelConfig", name), name)
 
     def convert_tool(self, tool: Any) -> Iterator[dict[str, Any]]:
-        """Yield the bindings for one entry of `tools`.
+        """Yield the 1.0 `tools` entries (bindings) that replace one entry of a 0.x Agent's `tools`.
 
-        In kagent 1.0, `requireApproval` covers a whole binding. An entry in which only some tools need
-        approval therefore becomes two bindings.
+        In kagent 1.0, `requireApproval` applies to all tools of a binding. If only some of an entry's tools
+        need approval, the entry is split into two bindings.
         """
         if child := get_field(tool, "agent", "name"):
             if get_field(tool, "agent", "namespace") not in self.foreign_namespaces:
@@ -218,7 +217,7 @@ class AgentConverter(Converter):
 
 
 def _is_index(step: str | int) -> bool:
-    """Return whether a step selects list items, in a field path, a JSON patch or a kustomize replacement."""
+    """Return whether one segment of a field path selects list items: a number, `-` or `*`."""
     return isinstance(step, int) or step.isdigit() or step in ("-", "*")
 
 

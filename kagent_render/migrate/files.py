@@ -79,7 +79,7 @@ class Workspace:
             ) from None
 
     def preview(self, root: Root) -> Root:
-        """Return a project that reads the edited files."""
+        """Return a copy of the project `root` that sees the pending edits as if they had been written."""
         reader = EditedFiles(root.reader, root.directory, self._after)
         return replace(
             root, reader=reader, repository_files=EditedFiles(self._files, self._base, self._after)

@@ -152,8 +152,8 @@ def _convert_model_references(options: dict[str, Any], model_name: Callable[[str
 def dependency_converter(document: Document, namespaces: Collection[str | None]) -> Converter:
     """Return the converter for a ModelConfig or RemoteMCPServer.
 
-    Substrate has no DNS search path, so the converter expands short Service names in URLs. A host such as
-    `tools.shop` is taken to be a Service only if the URL does not use HTTPS and `shop` is in `namespaces`.
+    Short Service names do not resolve on Substrate, so the converter expands them in URLs. A host such as
+    `tools.shop` counts as a Service only if the URL does not use HTTPS and `shop` is in `namespaces`.
     """
     urls = {}
     for field, url in walk_fields(document.value.get("spec")):

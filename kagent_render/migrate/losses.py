@@ -55,7 +55,7 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
 
 
 def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
-    """Report what blocks an Agent's migration or would be lost. This includes wrongly typed fields."""
+    """Report the problems that block an Agent's migration, such as type errors, and any settings it loses."""
     found = list(_check_fields(agent))
     if any(it.is_error for it in found):
         return found

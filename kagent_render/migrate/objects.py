@@ -28,15 +28,15 @@ from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.discovery import Services, Sources, discover_sources
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
-"""Matches the dollar signs that Flux interprets. `${...}` is an unresolved variable and stays an error."""
+"""Matches the dollar signs to escape for Flux. `${...}` marks an unresolved variable and is left alone."""
 
 
 @dataclass(eq=False)
 class Unit:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
-    `key` identifies the same unit before and after the files are edited. It consists of the project's
-    directory, the entry point's label or the files' directory, and a number if labels are equal.
+    `key` identifies the same unit before and after the files are edited. It has the project's directory, the
+    name of the entry point or directory, and a number to tell equal names apart.
     """
 
     key: tuple[Path, str, int]
@@ -87,7 +87,7 @@ class Build:
 
     @property
     def place(self) -> tuple[Unit, str | None, str, str]:
-        """A key shared by objects that are deployed together with one namespace, name prefix and suffix."""
+        """A key that is equal for objects with the same `Unit`, namespace, name prefix and name suffix."""
         return self.unit, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:
@@ -97,9 +97,9 @@ class Build:
 
 @dataclass(eq=False)
 class SourceObject:
-    """An object in a file, with one build for each time that it is deployed.
+    """An object as it is written in a file, with one `Build` for each overlay or chart that deploys it.
 
-    A Helm template cannot be parsed as YAML, so for its objects `written` is the first build's document.
+    For an object from a Helm template, `written` is Helm's first output, as the template is not valid YAML.
     """
 
     file: Path

@@ -38,7 +38,7 @@ _RELEVANT: Final = re.compile(r"patches|replacements|configurations|healthChecks
 def convert_patches(
     workspace: Workspace, catalog: Catalog, converted: Mapping[SourceObject, Converted]
 ) -> None:
-    """Rewrite everything that selects a converted object or names one of its fields."""
+    """Rewrite the patches and replacements that select a converted object or name one of its fields."""
     reach: defaultdict[Path, set[Path]] = defaultdict(set)
     for unit in catalog.units:
         if unit.entry and not unit.is_chart:
@@ -58,7 +58,7 @@ def convert_patches(
 
 
 def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str, Any]]) -> None:
-    """Append to the `patches` of the file that builds `unit`. Do nothing if it cannot have patches."""
+    """Add `patches` to the kustomization or Flux or Argo CD object that builds `unit`, if possible."""
     entry = unit.entry
     if entry is None or unit.is_chart:
         return
@@ -84,7 +84,7 @@ def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str,
 
 
 class _Overlay:
-    """Converts the file of a kustomization or a Flux or Argo CD object, and the patches that it lists.
+    """Converts a kustomization or a Flux or Argo CD object, along with the patches that it lists.
 
     `objects` maps each 0.x object that the file can affect to its converter, or to None if it is unconverted.
     """
@@ -178,7 +178,7 @@ class _Overlay:
         return {**{key: it for key, it in entry.items() if key != "path"}, "patch": LiteralScalarString(text)}
 
     def _convert_named_patch(self, patch: Any) -> Replacement | None:
-        """Convert a strategic merge patch that has no `target` and therefore names its object."""
+        """Convert a strategic merge patch that has no `target`, and selects its object by kind and name."""
         selector = {**as_mapping(get_field(patch, "metadata")), **as_mapping(patch)}
         for source, converter in self._select(selector).items():
             if converter is not None:
@@ -213,7 +213,7 @@ class _Overlay:
         return Replacement([value]) if repr(value) != before else None
 
     def _convert_target(self, target: Any) -> Iterator[Any]:
-        """Convert one target of a replacement, leaving out the fields that its object no longer has."""
+        """Convert one target of a kustomize replacement, dropping the field paths that 1.0 does not have."""
         selector = get_field(target, "select")
         converters = list(filter(None, self._select(selector).values()))
         if not converters:
@@ -235,9 +235,9 @@ class _Overlay:
     def _select(self, selector: Any, *, is_for_agents: bool = False) -> dict[SourceObject, Converter | None]:
         """Return the objects that a kustomize selector matches.
 
-        Return nothing if the selector names neither a single kind nor the group `kagent.dev`. It may then
-        also match objects of other applications, and must not be rewritten. `is_for_agents` lifts this
-        restriction for a patch that is known to set Agent fields.
+        A selector that names neither a single kind nor the group `kagent.dev` could match other applications'
+        objects. It must not be rewritten, so the result is empty. Set `is_for_agents` to skip this rule for a
+        patch that is known to set Agent fields.
         """
         is_specific = (
             str(get_field(selector, "kind") or "").isalpha() or get_field(selector, "group") == OLD_GROUP

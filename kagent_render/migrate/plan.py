@@ -1,7 +1,7 @@
 """Plan a migration from kagent 0.x to 1.0, and verify it before anything is written.
 
 Each object is converted in two forms: as written in its file, and as deployed after overlays are applied. The
-first gives the edited files. Building those files must reproduce the second, and the result must compile.
+first conversion edits the files. The edited files must build to the second result, and must compile.
 """
 
 from __future__ import annotations
@@ -194,7 +194,7 @@ def _edit_config(value: Any) -> Replacement | None:
 
 
 def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Finding]:
-    """Report the settings that a project's RenderConfig needs before Harnesses can be generated."""
+    """Report the settings that a project's RenderConfig lacks but that new Harnesses need."""
     config = root.config
     own = [
         build.document
@@ -223,7 +223,7 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
 
 
 def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
-    """Warn about each placeholder from `init` that goes into a new Harness."""
+    """Warn about each placeholder value that `init` wrote and that would be copied into a new Harness."""
     files: defaultdict[Path, set[str]] = defaultdict(set)
     units = {}
     for source, result in conversion.converted.items():
@@ -341,7 +341,7 @@ def _compare(
 
 
 def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion) -> Iterator[Finding]:
-    """Report side effects of the edits: changes to unconverted objects, and deleted Agents that reappear."""
+    """Report unconverted objects that would change, and Agents that an overlay would stop deleting."""
     converted = {build.document for source in conversion.converted for build in source.builds}
     for unit in catalog.units:
         after = specs[unit.key]

@@ -138,7 +138,7 @@ def _remove_comments(text: str) -> tuple[str, list[_Comment]]:
 
 
 def _follow_field(old: Any, replacement: Replacement, path: FieldPath) -> FieldPath | None:
-    """Return the new path of a field. A string in a list is found by value, because lists can be split."""
+    """Return a field's path in the new document. List strings are matched by value, as indexes can shift."""
     moved, text = replacement.move(path), get_field(old, *path)
     if not (moved and replacement.documents and isinstance(moved[-1], int) and isinstance(text, str)):
         return moved

@@ -1,4 +1,4 @@
-"""Match a project's test cases with their transcripts, and decide which transcripts are current."""
+"""Match a project's test cases with their transcripts (recorded runs), and find outdated transcripts."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class AgentCase:
 
     @property
     def state(self) -> Literal["missing", "stale", "other model", "failed", "passed"]:
-        """Whether the case's transcript is missing, stale, from another model, failed or passed."""
+        """The state of the case's transcript: `missing`, `stale`, `other model`, `failed` or `passed`."""
         if self.transcript is None:
             return "missing"
         if not self.digest or self.transcript.digest != self.digest:
@@ -117,7 +117,7 @@ class AgentTests:
         return (replace(it, severity=Severity.WARNING) for it in found)
 
     def write(self, path: str, text: str | None) -> None:
-        """Replace a file below `.kagent/` atomically, or delete it if `text` is None. Follow no links.
+        """Atomically replace a file in `.kagent/`, or delete it if `text` is None. Never follows symlinks.
 
         Raises:
             RenderError: The file cannot be written.

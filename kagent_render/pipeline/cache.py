@@ -1,8 +1,8 @@
 """Cache parsed manifests and rendered files between runs.
 
-The render cache is one SQLite file in the user's cache directory, shared by all projects and processes.
-Each key covers every input of its entry, including the program itself, so entries never need to be
-invalidated. See `docs/design/decisions.md`.
+The render cache is one SQLite file in the user's cache directory, shared by all projects and processes. Each
+key is a hash of all inputs, including kagent-render's own code, so entries never need to be invalidated. See
+`docs/design/decisions.md`.
 """
 
 from __future__ import annotations
@@ -220,7 +220,7 @@ def program_fingerprint() -> str:
 
 
 def encode_pair(revision: str, files: Mapping[str, bytes]) -> bytes:
-    """Serialize an agent as a JSON line with its revision and file sizes, followed by the file contents."""
+    """Serialize an agent for the cache: a JSON line with its revision and file sizes, then the files."""
     head = json.dumps([revision, {path: len(content) for path, content in files.items()}])
     return b"\n".join([head.encode(), b"".join(files.values())])
 
@@ -239,7 +239,7 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
 
 
 class CompileCache:
-    """Skips compiling an agent if it had no diagnostics when it was last compiled from the same inputs.
+    """Skips compiling an agent if an earlier run compiled the same inputs without errors or warnings.
 
     Use one instance for one run over one project.
     """

@@ -47,8 +47,7 @@ if TYPE_CHECKING:
 class RootRun:
     """A compiled project, its expected output files, and how the existing output differs from them.
 
-    With `--staged`, `staged` lists the output paths in the Git index. Only those may be deleted from the
-    working tree.
+    With `--staged`, `staged` lists the output files in the Git index. No other file may be deleted from disk.
     """
 
     root: Root

@@ -45,8 +45,8 @@ _FLOCK_UNSUPPORTED: Final = (errno.EBADF, errno.EINVAL, errno.ENOLCK, errno.ENOT
 class DiskOutput:
     """Reads and writes the directory `root/output` on disk. Use it as a context manager.
 
-    The path `root` may contain symlinks, but symlinks inside that directory are never followed.
-    `entries` lists at most `max_depth` levels.
+    `root` itself may be reached through symlinks, but symlinks below it are never followed. `entries` lists
+    at most `max_depth` levels.
     """
 
     def __init__(self, root: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
@@ -254,7 +254,7 @@ def _write_and_close(file: int, data: bytes, mode: int) -> None:
 
 
 def _remove(name: str, parent: int) -> None:
-    """Remove an entry of any type. `rmtree` alone would block on a FIFO and reject a symlink."""
+    """Remove a file, symlink or directory tree. `rmtree` alone would hang on a FIFO and reject a symlink."""
     if not stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode):
         os.unlink(name, dir_fd=parent)
         return

@@ -50,7 +50,7 @@ _MAX_LISTED_AGENTS: Final = 3
 
 
 class Drift:
-    """How an output directory differs from the expected files. `output` is read only by the constructor.
+    """How an output directory differs from the expected files. Only the constructor reads the directory.
 
     Attributes:
         comparison: The paths that differ, relative to the output directory.
@@ -96,7 +96,7 @@ class Drift:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """All diagnostics.
+        """All diagnostics about the differences between the existing and the expected output.
 
         If one edit made several locks stale, their diagnostics get the same message, so that the report can
         print it once.
@@ -229,7 +229,7 @@ class Drift:
                 yield self._report_edit(path, owner)
 
     def _find_protection_changes(self, compiled: CompiledPair) -> Iterator[str]:
-        """Yield the paths of ActorTemplates that are outdated only because of `retention.protect`."""
+        """Yield the paths of ActorTemplates that differ only because `retention.protect` was changed."""
         target = get_substrate_target(compiled.target)
         for manifest in compiled.manifests:
             path = manifest_path(compiled.pair, manifest.name)
@@ -256,7 +256,7 @@ class Drift:
     def _check_shared_files(self) -> Iterator[Diagnostic]:
         """Report outdated files that belong to no single agent, such as the top-level kustomization.
 
-        Nothing is reported if a lock was added or deleted, because these files are then expected to differ.
+        They are not reported if an agent was added or deleted, because that explains why they differ.
         """
         if not any(path.endswith(f"/{LOCK}") for path in (*self._missing, *self.comparison.orphaned)):
             yield from (self._report_edit(path, None) for path in self._differing.get(None, ()))

@@ -197,7 +197,7 @@ class LockCheckedCache:
 
 
 def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSelection, ...]]:
-    """Return the skills and digests that valid locks record for each artifact, keyed by `source_key`."""
+    """Return the selected skills and digests that the locks record for each artifact, by `source_key`."""
     by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
     for artifact in (artifact for output in outputs for artifact in _locked_artifacts(output)):
         key, selection = identity_key(dict(artifact.source)), _to_selection(artifact)

@@ -46,10 +46,11 @@ _RECENT_COMMITS: Final = 5
 def escalate_unread_sources(
     root: Root, config: RenderConfig, sources: Sources, declared: Collection[Owner]
 ) -> Sequence[Diagnostic]:
-    """Turn warnings about skipped source paths into errors if an agent has output but no source manifest.
+    """Turn warnings about skipped paths into errors if an agent has rendered output but no manifest.
 
-    A skipped symlink, submodule or broken kustomization is usually harmless. Here it may contain the missing
-    manifest, so rendering could delete the output of an agent that still exists.
+    A skipped symlink, submodule or broken kustomization is usually harmless. But if an agent's manifest is
+    missing, it may be in the skipped path, and rendering would delete the output of an agent that still
+    exists.
     """
     return _escalate(
         root,
@@ -161,7 +162,7 @@ def check_overlays(
 
 
 def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, list[Document]]:
-    """Map each path that a kustomization could list as a resource to the rendered objects at that path.
+    """Map each output file and directory to the rendered objects that a kustomization gets by listing it.
 
     An object appears under its file and under each directory above it, up to the output directory.
     """
@@ -181,7 +182,7 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
 
 
 def find_placeholder_images(config: RenderConfig, preparation: Preparation) -> Iterator[Diagnostic]:
-    """Warn about the images of Harnesses and RenderConfig that still have the digest that `init` writes."""
+    """Warn about Harness and RenderConfig images that still have the placeholder digest from `init`."""
     harnesses = dict.fromkeys(it.compiled.harness.document for it in preparation.pairs if it.compiled)
     for document in (config.document, *harnesses):
         for field, text in walk_fields(document.value):

@@ -99,7 +99,7 @@ def _uninspected_image(reference: str) -> PluginImage:
 
 
 def _was_read(image: ImageOutcome, *, online: bool) -> bool:
-    """Return whether the registry or the cache gave an answer about a plugin image."""
+    """Return whether a plugin image lookup had a definite result: the image or a pull failure."""
     if isinstance(image, PluginImage):
         return online or image.manifest is not None
     return not isinstance(image, ArtifactError)
@@ -149,7 +149,7 @@ def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
 
 @dataclass(frozen=True, slots=True)
 class _LockedImages:
-    """The pinned images and pull failures in PlatformAgent locks, and an error for each invalid lock."""
+    """The image digests and pull failures in PlatformAgent locks, and an error for each invalid lock."""
 
     pinned: dict[str, PluginImage]
     failures: dict[str, PullFailure]

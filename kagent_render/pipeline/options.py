@@ -43,7 +43,7 @@ class RunOptions(Options):
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         namespace: Overrides `spec.namespace`, the namespace for objects that have none.
         top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
-        local_skills: Set only for a preview: the directories that replace skills, by skill name.
+        local_skills: Maps skill names to local directories to use instead. Set only for a preview.
     """
 
     path: Path

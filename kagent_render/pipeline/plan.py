@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.lock.model import Lock
 
 _MAX_OBJECT_BYTES: Final = 1_048_576
-"""etcd's default limit is 1.5 MiB. This leaves room for an object's status and managed fields."""
+"""The size limit for a rendered object. etcd allows 1.5 MiB, including status and managed fields."""
 
 
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
@@ -134,7 +134,7 @@ def _render_platform_agent(
 def check_objects(
     pair: PairRef, root_template: Document, files: Files, names: Counter[tuple[str, str]]
 ) -> Iterator[Diagnostic]:
-    """Report output that Kubernetes would reject for its size or name. `names` counts each name's uses."""
+    """Report objects that are too large or have an invalid name. `names` counts the uses of each name."""
     report = partial(root_template.diagnostic, field=("metadata", "name"))
     name = object_name(pair)
     if names[pair.namespace, name] > 1 or not NAME_PATTERN.fullmatch(name):
@@ -153,8 +153,8 @@ def plan_directory(
 ) -> OutputPlan:
     """Work out which files the output directory should contain. `output` is its current content.
 
-    Agents that failed keep their existing files. An error that belongs to no agent, such as invalid YAML,
-    can make an agent look deleted. After such an error, agents without a manifest keep their files too.
+    Agents that failed keep their existing files. An error that belongs to no agent, such as invalid YAML, can
+    make an agent look deleted. After such an error, the files of seemingly deleted agents are kept too.
     """
     rendered = {agent.owner: agent.files for agent in agents if agent.revision is not None}
     failed = {agent.owner for agent in agents if agent.revision is None}

@@ -31,10 +31,10 @@ from kagent_render.manifests.packages.package import Package
 _UNINSPECTED_NOTE: Final = "the image was pinned without being inspected"
 _NO_NETWORK: Final = "network access is disabled"
 _UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
-"""Errors that prevent inspection here, although a kubelet may still be able to mount the image."""
+"""Errors that stop kagent-render from inspecting an image, although a kubelet may still mount it."""
 
 MANIFEST_FILES: Final = ("plugin.yaml", "plugin.yml")
-"""The names under which the PlatformAgent's runtime looks for a plugin's manifest, in order."""
+"""The file names that a plugin's manifest may have, in the order that the PlatformAgent's runtime tries."""
 
 MODULE_FILE: Final = "__init__.py"
 """The plugin's entry point. The PlatformAgent's runtime calls `register(ctx)` in this file."""
@@ -106,8 +106,8 @@ def _resolve_offline(
 def mark_uninspected(image: PluginImage) -> PluginImage:
     """Return a copy of `image` whose `note` says that the files in the image were not examined.
 
-    The note is written to the lock. It gives no reason, such as being offline, so that the lock is the same
-    whatever the reason was.
+    The note is written to the lock. It omits the cause, such as being offline, so that the lock does not
+    depend on the cause.
     """
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 

@@ -67,15 +67,15 @@ def plan_write(
     keep_going: bool,
     strict: bool,
 ) -> tuple[RootReport, list[RootRun]]:
-    """Decide what may be written, and return the report and the final result of `compare`.
+    """Decide which agents may be written, and return the report and the last result of `compare`.
 
     An agent counts as failed if its files must not be overwritten, for example because a newer release wrote
     its lock. The caller must not write the output if the report is `aborted`.
 
     Args:
         agents: The compiled agents.
-        compare: Compares agents with the existing output. Its first result is for the output that will be
-            committed, and its last is for the directory to write to. The two differ only with `--staged`.
+        compare: Compares agents with the existing output. It returns one result, or two with `--staged`:
+            first for the Git index, then for the working tree.
         keep_going: Write the other agents if some failed.
         strict: Treat warnings as errors.
     """

@@ -45,7 +45,7 @@ class AgentResult:
         diagnostics: The problems that determine its status conditions.
         revision: The revision digest, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
-        build_lock: Returns its lock as an object. This is slow, so it is called only to explain a change.
+        build_lock: Builds the agent's lock. This is slow, so it is called only to explain a change.
     """
 
     owner: Owner
@@ -57,7 +57,7 @@ class AgentResult:
 
     @property
     def pair(self) -> PairRef:
-        """The same as `owner`, but typed as `PairRef`. Do not use it for a PlatformAgent."""
+        """The agent's namespace, Harness and template name. Not available for a PlatformAgent."""
         assert isinstance(self.owner, PairRef)
         return self.owner
 
@@ -71,7 +71,7 @@ class AgentResult:
         return replace(self, diagnostics=(*self.diagnostics, *diagnostics))
 
     def reject(self, errors: Iterable[Diagnostic]) -> AgentResult:
-        """Return a copy that failed with `errors`, so that its existing files are left unchanged."""
+        """Return a copy marked as failed with `errors`, so that the agent's existing files are kept."""
         return AgentResult(self.owner, self.outcome, (*self.diagnostics, *errors))
 
 

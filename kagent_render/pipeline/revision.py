@@ -25,10 +25,10 @@ from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.toolpins import digest_definitions
 
 MAX_BOUNDARIES: Final = 64
-"""The maximum number of sandboxes per agent. It equals the maximum number of agents in one tree."""
+"""The maximum number of sandboxes for one agent and its sub-agents, each of which may have its own."""
 
 MAX_LABELS: Final = 256
-"""The maximum number of labels per AgentTemplate. kagent-apply indexes each label for every instance."""
+"""The maximum number of labels per AgentTemplate. kagent-apply indexes them for every conversation."""
 
 _CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
 

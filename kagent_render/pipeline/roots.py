@@ -71,7 +71,7 @@ class Root:
         config: The RenderConfig, or None if it is missing or invalid.
         diagnostics: The problems found in the RenderConfig.
         merge_sides: The files of the project on each side of an unfinished merge, rebase or cherry-pick.
-        top: Outside Git, the directory of `repository_files` that entry points must not leave.
+        top: Outside Git, the directory in `repository_files` to which builds are confined.
         assumed: Set only if the project has no `kagent-render.yaml`, in which case `config` is what `init`
             would write. The value is the environment's name, or "" if there is only one environment.
     """
@@ -177,7 +177,7 @@ def list_nested_roots(options: RunOptions) -> list[str]:
 def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None) -> list[Root]:
     """Open the projects at the given repository paths, skipping paths that are not projects.
 
-    Pass the result of `open_repository_files` as `reader` to reuse the Git trees that it has read.
+    To avoid reading Git trees twice, pass the result of `open_repository_files` as `reader`.
     """
     repository, base = _find_repository(options)
     reader = reader or _open_reader(options, base)

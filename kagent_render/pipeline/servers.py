@@ -30,10 +30,10 @@ class ToolServer:
 
     Attributes:
         url: Empty if the project only refers to the server.
-        headers: The value of each request header, or the Secret key that has it.
-        service: The name and namespace of a Service, if the URL's host has that form.
+        headers: The value of each request header, or the Secret key that holds the value.
+        service: The name and namespace of the Kubernetes Service that the URL points to, if any.
         command: For display only: the command of the kmcp stdio server behind that Service, if any.
-        is_used: Whether a template binds the server.
+        is_used: Whether an AgentTemplate uses the server's tools.
         pin_error: Why the server's file in `.kagent/tools/` cannot be read, if it is invalid.
     """
 

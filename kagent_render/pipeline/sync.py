@@ -1,8 +1,8 @@
 """Compare the output directory with the files that it should contain, and update it to match.
 
-Files are replaced atomically and in dependency order: manifests, locks, then kustomizations from the deepest
-up. Deletions come last. If the process is killed, no lock refers to a missing manifest, and the next run
-finishes the work.
+Files are replaced atomically and in dependency order: manifests, then locks, then kustomizations (the most
+deeply nested first). Deletions come last. If the process is killed, no lock refers to a missing manifest, and
+the next run finishes the work.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class Comparison:
 
 @runtime_checkable
 class _HashedOutput(Protocol):
-    """An output directory, such as one in a Git commit, that can compare files without reading them."""
+    """An output directory that can compare a file by its hash, without reading it, as a Git commit can."""
 
     def is_known_equal(self, path: str, content: bytes) -> bool: ...
 

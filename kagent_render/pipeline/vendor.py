@@ -88,7 +88,7 @@ class VendoredRoot:
         changed: The paths that changed or would change, relative to the project.
         entries: What the index should contain, or None if an error prevents updating it.
         packages: The verified files of the artifacts, by digest.
-        keeps_unused: Whether nothing is removed, because an invalid manifest might use any artifact.
+        keeps_unused: Whether unused artifacts are kept, because an unreadable manifest may still need them.
     """
 
     root: Root
@@ -240,7 +240,7 @@ def _read_vendored(
 def _verify(
     root: Root, config: RenderConfig, outcomes: _Outcomes, index: Mapping[str, IndexEntry]
 ) -> tuple[dict[ArtifactSource, Package], dict[ArtifactSource, ArtifactError]]:
-    """Return the artifacts that Git can store and that match the index and the locks, and the failures."""
+    """Return the artifacts that passed verification, and the errors of those that did not."""
     with open_output(root, config.output) as output:
         locked = read_locked_selections(output)
     packages, failures = {}, {}
@@ -322,7 +322,7 @@ def _list_artifacts(
     failures: Iterable[ArtifactSource],
     plan: _StorePlan,
 ) -> Iterator[VendoredArtifact]:
-    """Yield each artifact in the current `index`, the wanted `entries` or `failures`, sorted by source."""
+    """Yield every artifact that is in `index`, `entries` or `failures`, sorted by source."""
     failed = {source_key(source): source for source in failures}
     for key in sorted({*index, *entries, *failed}):
         entry = entries.get(key) or index.get(key)

@@ -1,4 +1,4 @@
-"""Compare or replace skills pinned to the project's own repository with their files in the working tree."""
+"""Find or use local edits to skills that are pinned to a commit of the project's own repository."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def _is_hidden(path: str) -> bool:
 
 
 def _list_skills(template: AgentTemplate) -> Iterator[tuple[str, ArtifactSource, str]]:
-    """Yield each selected skill's name and artifact, and its directory in that artifact's package."""
+    """Yield the name, artifact and directory within that artifact of each skill that a template uses."""
     yield from ((skill.name, skill.source, "") for skill in template.skills)
     yield from ((name, it.source, skill_directory(name)) for it in template.plugins for name in it.skills)
 
@@ -130,7 +130,7 @@ def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagn
 
 
 def _find_changed_file(reader: Reader, directory: str, pinned: Package) -> str | None:
-    """Return the first file that differs, ignoring hidden files and those that are reached through links."""
+    """Return the first file in `directory` that differs from `pinned`, ignoring hidden files and symlinks."""
     links = tuple(f"{it.path.removeprefix(f'{directory}/')}/" for it in reader.files(directory).skipped)
     try:
         files = _read_files(reader, directory).files

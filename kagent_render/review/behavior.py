@@ -1,6 +1,6 @@
 """Compare the test transcripts of two versions of a project.
 
-A pull request can forge a transcript, so transcripts never affect whether the review reports wider access.
+A transcript is the record of a test run. It can be forged, so it never affects the verdict on access.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compare an agent's properties (see `Fact`) in two versions, and classify each difference.
 
-The field digests in the locks are compared too, to catch edits to fields for which there is no `Fact`.
+Locks record a digest of each manifest field. Comparing those catches edits that no `Fact` describes.
 """
 
 from __future__ import annotations
@@ -131,8 +131,8 @@ class Change:
         before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
         after: The new value, in the same form.
         note: Explains why part of the change cannot be shown.
-        lock_only: The committed locks differ in this way, but the source manifests do not.
-        detail: Extra context from the manifests. Like the values, it must be escaped for display.
+        lock_only: The change appears in the committed locks, but not in the source manifests.
+        detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.
     """
 
@@ -164,7 +164,7 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
     """Compare an agent's old and new properties, and return the differences, widening ones first.
 
     Removing a whole server, sandbox or agent never widens access, and adding one never narrows it. For
-    example, a timeout that is removed along with its server does not count as a lifted limit.
+    example, removing a timeout normally widens access, but not if its server is removed too.
     """
     old, new = _index_facts(before), _index_facts(after)
     old, new = _expand_all_tools(old, new), _expand_all_tools(new, old)
@@ -197,7 +197,7 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _expand_all_tools(facts: FactsByKey, others: FactsByKey) -> dict[tuple[str, str, str], Fact]:
-    """Expand each "all tools" grant in `facts` to the individual tools that `others` names.
+    """Add to `facts` each tool that the other version (`others`) names and an "all tools" grant covers.
 
     Changing from "all tools" to an explicit list is then not reported as adding tools, and each listed tool's
     approval setting can be compared.
@@ -216,8 +216,8 @@ def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
     """Avoid reporting a plugin edit twice: for the plugin, and for the merged settings of all plugins.
 
     A change to the merged config or environment is kept only if it widens access. For example, removing a
-    plugin can restore a permissive value that it overrode. If the edits to individual plugins already include
-    a widening one and no narrowing one, the reviewer is warned anyway, and only those edits are returned.
+    plugin can restore a permissive value that it overrode. If the per-plugin changes already widen access and
+    none narrows it, all merged changes are dropped.
     """
     edits = [change for change in changes if change.topic != topics.MERGED]
     effects = {change.effect for change in edits}
@@ -246,9 +246,9 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
 def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) -> Iterator[Fact]:
     """Yield the agent properties that one version has (`facts`) and the other lacks (`others`).
 
-    `scopes` names the agents, servers, skills and so on that exist in the other version. If, for example, a
-    whole server is missing there, its routine properties are skipped, because the review already reports
-    that the server was added or removed.
+    `scopes` names the agents, servers, skills and so on that exist in the other version. If a whole server,
+    for example, is missing there, its minor properties are skipped. The review already reports that the
+    server was added or removed.
     """
     for key, fact in facts.items():
         is_routine = fact.topic.implied_by_scope or fact.project_wide
@@ -331,8 +331,8 @@ def display_value(fact: Fact | None) -> str | None:
 class TrackedField:
     """The digest of a manifest field, for detecting edits that the review would otherwise miss.
 
-    `covered_by` lists the categories of change, such as prompt or tool, under which an edit to this field is
-    normally reported. It is None if the review has no category for the field.
+    `covered_by` lists the categories, such as prompt or tool, in which the review normally reports an edit to
+    this field. It is None if there is no such category.
     """
 
     digest: str
@@ -383,7 +383,7 @@ def agent_fields(lock: AgentLock) -> dict[str, TrackedField]:
 def find_unexplained_edits(
     before: Mapping[str, TrackedField], after: Mapping[str, TrackedField], changes: Collection[Change]
 ) -> Iterator[Change]:
-    """Yield a change for each manifest field whose digest changed but whose edit `changes` does not show."""
+    """Yield a change for each manifest field whose digest changed, unless `changes` already covers it."""
     reported = {change.topic for change in changes}
     for name in sorted(before.keys() & after.keys()):
         field = after[name]

@@ -1,9 +1,9 @@
 """Review changes to objects that agents depend on but that the renderer does not compile.
 
 On the targets `kagent/v1` and `kagent/v0`, the cluster runs whatever Flux or Argo CD builds. An agent
-therefore also depends on their Git source, on kagent's Helm chart, on the workloads behind its MCP servers,
-and on the objects that create its Secrets. The effect of changing these is unknown, so it counts as widening
-access. All paths are relative to the repository.
+therefore also depends on the Git source that those tools read, on kagent's Helm chart, on the workloads
+behind its MCP servers, and on the objects that create its Secrets. A change to any of these has an unknown
+effect, so it counts as widening access. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ _SCHEDULING_FIELDS: Final = (
 )
 """The fields of `spec` that decide only when an object is reconciled, or how many copies run."""
 _DEPLOYER_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
-"""The Flux and Argo CD fields that decide what is applied and where, but do not affect the build."""
+"""The Flux and Argo CD fields that affect what is applied and where, but not the output of the build."""
 _FIELDS_WITHOUT_EDITS: Final = (
     "apiversion",
     "kind",
@@ -68,14 +68,14 @@ _FIELDS_WITHOUT_EDITS: Final = (
     "helmcharts",
     "secretgenerator",
 )
-"""The fields of a kustomization that change no other object, or that are compared separately."""
+"""The kustomization fields that do not modify objects, or that the review compares elsewhere."""
 _NAMES_AN_OBJECT: Final = re.compile(
     r"(?:^|\.)(?:key|name|kind|property|secretKey|secretName|\w+Secret(?:Key)?)$"
 )
 _widening = partial(widening, topics.DEPENDENCY)
 
 _Copies = tuple[tuple[str, Document], ...]
-"""The copies of an object, each labelled with its file, or with the kustomization or build that has it."""
+"""Every copy of one object, each paired with the name of the file or build that it comes from."""
 _INCLUDED: Final = "included by: "
 _BUILT: Final = "built by: "
 
@@ -89,7 +89,7 @@ class Dependencies:
         self._has_changed = cache(lambda path: base.checkout.peek(path) != head.checkout.peek(path))
 
     def find_changes(self, before: RootRun | None, after: RootRun | None) -> dict[Owner | None, list[Change]]:
-        """Return the changes for each agent that both versions have. Project-wide ones have the key None."""
+        """Return the changes to each existing agent's dependencies. The key None has project-wide ones."""
         if not (before and after and after.config.locks_only):
             return {}
         old, new = _Project(before), _Project(after)
@@ -153,7 +153,7 @@ class Dependencies:
 
     @cached_property
     def _affected_builds(self) -> set[str]:
-        """The kustomizations whose result may differ, in any part of the repository."""
+        """The kustomizations in the whole repository whose output may differ between the two versions."""
         sides = (self._base, self._head)
         inputs = {path for side in sides for it in side.all_candidates for path in (it.path, *it.plan.inputs)}
         changed = set(filter(self._has_changed, inputs.union(*(it.manifests for it in sides))))
@@ -219,7 +219,7 @@ def _build(finder: Finder, paths: set[str]) -> Builder:
 
 
 class _Project:
-    """The objects that a project compiles, and the entry points that build each."""
+    """The objects that a project compiles, and the entry points that build each of those objects."""
 
     def __init__(self, run: RootRun) -> None:
         self.to_repository = run.root.checkout.to_repository
@@ -243,7 +243,7 @@ class _Project:
         return [it for kind, it in named if "Agent" in kind and kind != "AgentTemplate"]
 
     def list_used(self, agents: Sequence[Document]) -> list[Document]:
-        """Return an agent's manifests and the compiled objects that they refer to, directly or indirectly."""
+        """Return an agent's manifests and the compiled objects that it uses, directly or indirectly."""
         used = list(agents)
         for document in used:
             references = (it for it in self.references(document) if it.is_compiled)
@@ -253,8 +253,8 @@ class _Project:
     def is_deployed(self, document: Document, agents: Sequence[Document], base: _Project) -> bool:
         """Return whether deploying the agent also deploys the object in `document`.
 
-        A newly added kustomization or Flux or Argo CD object does not count, because a pull request can add
-        one that is never applied.
+        A kustomization or Flux or Argo CD object that the pull request adds is not accepted as proof, because
+        nothing may ever apply it.
         """
         entries = self._builders[document.ref, document.path]
         own = [entry for it in agents for entry in self._builders[it.ref, it.path]]
@@ -306,7 +306,7 @@ class _Version:
     def collect(
         self, project: _Project, base: _Project, agents: Sequence[Document], used: Sequence[Document]
     ) -> list[Document]:
-        """Return all copies of each uncompiled object that an agent depends on.
+        """Return every copy of the objects that an agent depends on but that the renderer does not compile.
 
         `used` has the objects that the agent uses in the new version. Objects that it no longer uses are
         therefore not compared.
@@ -326,14 +326,14 @@ class _Version:
         return found
 
     def find_builders(self, paths: set[str], documents: Iterable[Document]) -> Iterator[object]:
-        """Identify the Flux or Argo CD objects, and incomplete builds, that read these files or objects."""
+        """Yield the Flux or Argo CD objects and partly failed builds that read `paths` or `documents`."""
         paths = paths.union(it.path for it in documents if it in self._written)
         for candidate, inputs in (*self._deployers, *self._partly_built):
             if not paths.isdisjoint(inputs):
                 yield candidate.identity
 
     def group(self, documents: Iterable[Document], builders: set[object]) -> defaultdict[str, _Copies]:
-        """Group `documents`, and the settings of the builds in `builders`, by kind and name."""
+        """Group `documents` by kind and name, along with the settings of the builds in `builders`."""
         found = list(documents)
         found += (
             it for each, _ in self._deployers if each.identity in builders for it in self._find_source(each)
@@ -347,7 +347,7 @@ class _Version:
         return objects
 
     def _list_places(self, document: Document) -> Iterator[tuple[str, Document]]:
-        """Yield each file and build that has an object, to detect when it starts or stops being deployed."""
+        """Yield each file and build that contains an object, to detect changes in where it is deployed."""
         if document in self._built:
             yield _BUILT + self._built[document], document
             return
@@ -369,7 +369,7 @@ class _Version:
         return found
 
     def _describe_edits(self, candidate: Candidate) -> Iterator[Document]:
-        """Yield a digest of the edits, such as patches, that an unbuildable kustomization would make."""
+        """Yield a digest of the patches and other edits in a kustomization that cannot be fully built."""
         checkout, deployer, plan = self._finder.checkout, candidate.deployer, candidate.plan
         # If only an included kustomization is left out, the build shows the generated ConfigMaps.
         ignored = _FIELDS_WITHOUT_EDITS if plan.errors else (*_FIELDS_WITHOUT_EDITS, "configmapgenerator")
@@ -387,7 +387,7 @@ class _Version:
                 yield Document(candidate.path, {"unbuiltEdits": digest}, document.locator)
 
     def _describe_source(self, candidate: Candidate) -> Iterator[Document]:
-        """Yield a Flux or Argo CD object's source and cluster settings, ignore files and variable files."""
+        """Yield the settings that decide what a Flux or Argo CD object reads and where it deploys."""
         assert candidate.deployer is not None
         deployer, checkout = candidate.deployer, self._finder.checkout
         document = deployer.document
@@ -466,7 +466,7 @@ def _compare(name: str, before: _Copies, after: _Copies) -> Change | None:
 
 
 def _list_lines(values: Iterable[Any]) -> dict[str, str]:
-    """Map each `field: line` of text in some objects to the same line with credentials hidden."""
+    """Format objects as `field: line` strings, and map each string to a copy with credentials hidden."""
     lines = {}
     for field, text in (it for value in values for it in flatten(key_by_name(value)) if it[1] != "{}"):
         parts = reveal(text).rstrip("\n").split("\n")

@@ -1,9 +1,8 @@
 """Find changes to the deployed output that the compiled manifests do not explain.
 
-The rest of the review compares source manifests, but Argo CD and Flux apply the output directory. Each output
-file in the new version (the head) must therefore be derived from that version's manifests, or be unchanged
-from the old version (the base). Files are compared instead of Kubernetes objects, so the check does not
-depend on how a GitOps tool builds them.
+The rest of the review compares source manifests, but Argo CD and Flux apply the output directory. So each
+output file must either match what the new manifests render to, or be unchanged from the old version. Files
+are compared instead of Kubernetes objects, so the check does not depend on how a GitOps tool builds them.
 """
 
 from __future__ import annotations
@@ -63,8 +62,8 @@ class DeployedFiles:
     def branch_roots(self) -> list[str]:
         """List the directories that look like a project on an output branch.
 
-        They have no `kagent-render.yaml`, only the copy of it that `kagent-render commit` writes. The review
-        does not compile them, but kagent-apply would serve their agents.
+        Such a directory has no `kagent-render.yaml`, only the copy that `kagent-render commit` writes. The
+        review does not compile the directory, but kagent-apply would serve its agents.
         """
         markers = (path for path in self._listing.paths if f"/{path}".endswith(f"/{BRANCH_CONFIG}"))
         roots = (path.removesuffix(BRANCH_CONFIG).rstrip("/") for path in markers)
@@ -95,7 +94,7 @@ class DeployedFiles:
 def find_unexplained_output(
     base: DeployedFiles, head: DeployedFiles, before: RootRun | None, after: RootRun | None
 ) -> dict[Owner | None, list[Change]]:
-    """Return a widening change for each change to the output that does not follow from the manifests.
+    """Return a widening change for each edit to the rendered output that the manifests do not explain.
 
     The result is keyed by agent or PlatformAgent, with None for changes to the project as a whole.
 
@@ -161,7 +160,7 @@ def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRu
 
 
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
-    """Report directories that kagent-apply would serve although they have no source manifests to review."""
+    """Report directories of rendered output that have no source manifests. kagent-apply would serve them."""
     for root in head.branch_roots():
         note = "this file belongs on an output branch; here it makes kagent-apply serve unreviewed output"
         change = widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)

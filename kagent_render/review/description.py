@@ -30,7 +30,7 @@ from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.v0 import list_approvals, v0_facts
 
 _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
-"""The properties to leave out of the settings, because the JSON shows them elsewhere."""
+"""The agent properties to leave out of the JSON's settings, because they have their own keys."""
 
 
 def describe_pair(compiled: CompiledPair, policy: Policy) -> dict[str, Any]:

@@ -74,9 +74,9 @@ def diff_revisions(
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for projects and how to compile them.
         progress: Called with a description of each step.
-        output_branch: Where to read pinned artifact and image digests for projects whose output is not
-            committed beside their manifests.
-        assume_roots: Opens a version that has no `kagent-render.yaml`.
+        output_branch: The branch that `commit` writes. Its locks supply the artifact and image digests for
+            projects whose output is not committed beside their manifests.
+        assume_roots: Opens the projects of a revision that has no `kagent-render.yaml`, using defaults.
 
     Raises:
         RenderError: The arguments conflict, a revision does not exist, or a subdirectory has no project.
@@ -328,8 +328,8 @@ def _match_agents(
 ) -> list[tuple[Owner | None, Owner]]:
     """Return (old name, new name) for each agent to compare.
 
-    An Agent object keeps its identity if its Harness or API version changes. If it has several definitions,
-    each is compared with the old definitions from the same build or file.
+    An Agent is still the same agent if its Harness or API version changes. If several environments define it,
+    each new definition is compared with the old one from the same build or file.
     """
     namesakes: defaultdict[tuple[str, str], list[PairRef]] = defaultdict(list)
     for pair in (it for it in owners if isinstance(it, PairRef)):

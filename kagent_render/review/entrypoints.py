@@ -1,7 +1,7 @@
 """Find changes that could make the deployed agents differ from the agents that the review compares.
 
-The review compares what each project's entry points build. A pull request could evade it by changing which
-entry point is compiled, or by editing an overlay that no project compiles. Both count as widening.
+The review compares what each project's entry points build. A pull request could hide a change by switching
+the compiled entry point, or by editing an overlay that no project compiles. Both count as widening.
 """
 
 from __future__ import annotations
@@ -42,11 +42,11 @@ _widening = partial(widening, topics.ENTRY_POINT)
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
-    """Report builds that started or stopped including an object that exists in both versions.
+    """Report each entry point that gained or lost an object, if the object exists in both versions.
 
-    Without this check, a pull request could hide a change by compiling a new overlay that reverts the change
-    but is never deployed. Files whose build the renderer can no longer fully reproduce are reported too, as
-    are new agents that are not compiled.
+    Otherwise a pull request could hide a change: it could compile a new overlay that reverts the change but
+    is never deployed. This also reports files that the renderer can no longer fully build, and new agents
+    that are not compiled.
     """
     existed, exists = ({it.label for it in run.preparation.entrypoints} for run in (before, after))
     old, new = (_entrypoints_by_object(run) if existed or exists else {} for run in (before, after))
@@ -67,7 +67,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
-    """Return the files with a warning that the build ignored a kustomization, option or variable source."""
+    """Return the files whose build skipped a kustomization, an option or a source of Flux variables."""
     warnings = (
         (it.reason, it.source.path) for it in diagnostics if it.source and it.severity is Severity.WARNING
     )
@@ -115,7 +115,7 @@ class _Compiled:
         self.deployers.update(convert(entry.path) for entry in entrypoints)
 
     def covers(self, candidate: Candidate) -> bool:
-        """Return whether a single project's build reads every file that the entry point `candidate` needs."""
+        """Return whether one project already reads every file that the entry point `candidate` needs."""
         is_built = candidate.path in (self.deployers if candidate.deployer else self.files)
         return is_built and any(candidate.plan.inputs <= inputs for inputs in self.builds)
 
@@ -141,7 +141,7 @@ class UncompiledOverlays:
         self.dependencies = Dependencies(self._base_finder, self._finder)
 
     def find_changes(self, run: RootRun) -> Iterator[Change]:
-        """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
+        """Report edits to uncompiled overlays and Flux or Argo CD objects that change the agents in `run`.
 
         A change that an overlay only inherits from a compiled file is left out, because the review already
         shows it. On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot
@@ -176,7 +176,7 @@ class UncompiledOverlays:
     def _find_unparsable(self, run: RootRun) -> Iterator[Change]:
         """Report new or edited manifests that were skipped because they are not valid YAML.
 
-        Deployers accept some files that the renderer rejects, such as those with duplicate keys.
+        Flux and Argo CD accept some files that the renderer rejects, such as those with duplicate keys.
         """
         project, sources = run.root.checkout, compile_filter(run.config.sources)
         inputs = {path for it in run.preparation.entrypoints for path in it.inputs}
@@ -199,8 +199,8 @@ class UncompiledOverlays:
     def _find_hidden_agents(self, run: RootRun) -> Iterator[Change]:
         """Report new or edited Agents in files that `spec.sources` selects, but that no project compiles.
 
-        kagent's controller runs an Agent without a lock. A kustomization that nothing deploys could hide
-        one from the review, for example by listing its file as a patch.
+        kagent's controller needs no lock, so it would run such an Agent unreviewed. For example, an unused
+        kustomization could list the Agent's file as a patch, which keeps the file from being compiled.
         """
         base, head, project = self._base_finder.checkout, self._finder.checkout, run.root.checkout
         sources, compiled = compile_filter(run.config.sources), {it.path for it in run.preparation.documents}
@@ -268,7 +268,7 @@ class UncompiledOverlays:
         return compiled
 
     def _has_changed(self, candidate: Candidate, manifests: set[str], run: RootRun) -> bool:
-        """Return whether edits to files that no project compiles change what `candidate` builds."""
+        """Return whether the output of `candidate` changed because of files that no project compiles."""
         reviewed = self._compiled.files - {candidate.path}
         mixed = self._open(_MixedFiles(self._base, self._head, reviewed))
         earlier = [it for it in mixed.candidates(candidate.path) if it.identity[:2] == candidate.identity[:2]]

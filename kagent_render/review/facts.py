@@ -2,7 +2,7 @@
 
 A `Fact` is one property of an agent, such as a tool, an allowed host or a model parameter.
 
-Facts that come from a lock are extracted separately, so that they are available when compilation fails.
+Facts from a lock are extracted separately, so that the review still has them when compilation fails.
 """
 
 from __future__ import annotations
@@ -69,9 +69,9 @@ _NEEDS_QUOTES: Final = re.compile(
 
 _ADK_VARIANTS: Final = (Variant.PYTHON, Variant.KAGENT)
 _ADK_LABEL: Final = "python/kagent"
-"""One label for the runtime called `python` in v1alpha2 and `kagent` in v1alpha3.
+"""The display name of the runtime that v1alpha2 calls `python` and v1alpha3 calls `kagent`.
 
-This keeps a migration between the two API versions from being reported as a change of runtime.
+With a single name, migrating between the two API versions is not reported as a change of runtime.
 """
 
 _ROOT_LABEL = "the top agent"
@@ -92,7 +92,7 @@ TUNING_PARAMETERS: Final = fields_in_category("tuning")
 """Model parameters that affect responses but not access or limits."""
 
 _PROVIDER_FIELD: Final = re.compile(r"(?!defaultHeaders\.)\w+\.(\w+)")
-"""Matches `<provider>.<field>`. Headers are excluded because a header could be named like a parameter."""
+"""Matches a ModelConfig field `<provider>.<field>`, but not a header, which could be named like a field."""
 
 _AGENT_LIMIT_FIELD: Final = re.compile(
     r"harness\.tuning\.(?:(?:default|platform|cluster)\.(?:apiMaxRetries|maxTurns)|maxInProgress)"
@@ -108,10 +108,10 @@ class Fact:
         path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
         name: Distinguishes properties that have the same category (`topic`) and path.
         value: Compared and displayed.
-        fingerprint: Compared but never displayed. Detects changes to redacted values.
+        fingerprint: Compared but never displayed, so that a change to a redacted value is detected.
         parent: The server, sandbox, skill or plugin that the property belongs to, if any.
         detail: Displayed but not compared.
-        project_wide: The value comes from the project's configuration, so it says nothing about a new agent.
+        project_wide: The value comes from the project's configuration, so it is not listed for a new agent.
         is_critical: The property is about a destructive tool that needs no approval.
     """
 
@@ -212,7 +212,7 @@ def _format_scalar(value: Any) -> str:
 
 
 def lock_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the agent properties that the review compares and an agent's lock records, such as hosts.
+    """Yield the properties to compare that can be read from an agent's lock, such as its allowed hosts.
 
     The lock does not record tools or model names. `pair_facts` yields those.
     """
@@ -241,7 +241,7 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
 
 
 def _external_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the objects that are not deployed from the project. Their recorded copies could be forged."""
+    """Yield a property for each object that an agent uses but that the project does not deploy."""
     objects = [(path, it.kind, it.name) for it in lock.inputs if it.external for path in it.used_by]
     objects += ((it.path, it.kind, it.name) for it in lock.templates if it.external and not it.inline)
     objects += [("", "Harness", lock.harness.name)] if lock.harness.external else []
@@ -352,7 +352,7 @@ def _boundary_scope(path: str) -> str:
 
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
-    """Yield the agent properties that the review compares but a lock does not record, such as tools."""
+    """Yield the properties to compare that are not in an agent's lock, such as its tools."""
     harness = compiled.harness
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
@@ -437,7 +437,7 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
 
 
 def model_facts(path: str, spec: Mapping[str, Any], name: str, endpoint: str) -> Iterator[Fact]:
-    """Yield a ModelConfig's properties for comparison, given its defaulted spec, model name and URL."""
+    """Yield a ModelConfig's properties for comparison. `spec` must have its defaults filled in."""
     yield Fact(topics.MODEL, path, "", f"{spec.get('provider')} {name}")
     yield _url_fact(topics.ENDPOINT, path, "", endpoint)
     if get_field(spec, "tls", "disableVerify"):
@@ -476,7 +476,7 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
 
 
 def pinned_tools(agent: AgentConfiguration) -> PinnedTools:
-    """Return the pinned tools that an agent's bindings select."""
+    """Return the pinned tool definitions of the MCP servers that an agent uses."""
     return {
         (f"{tool.server.server.ref.kind} {tool.server.server.name}", name): pinned
         for tool in agent.tools
@@ -488,7 +488,7 @@ def pinned_tools(agent: AgentConfiguration) -> PinnedTools:
 def expand_pinned(
     approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools, *, is_enforced: bool
 ) -> dict[tuple[str, str | None], str]:
-    """Expand "all tools" to the server's pinned tools. If `is_enforced`, drop the "all tools" entry."""
+    """Add an approval entry for each pinned tool. If `is_enforced`, drop its server's "all tools" entry."""
     replaced = {(label, None) for label, _ in pinned} if is_enforced else set()
     result = {key: value for key, value in approvals.items() if key not in replaced}
     for label, name in pinned:
@@ -499,7 +499,7 @@ def expand_pinned(
 def approval_facts(
     path: str, approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools
 ) -> Iterator[Fact]:
-    """Yield each tool, its approval setting and its pinned definition. See `tool_approvals`."""
+    """Yield properties for each MCP tool: its presence, approval setting and pinned definition."""
     for (label, name), value in approvals.items():
         title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
         is_guarded, tool = value == topics.APPROVAL_REQUIRED, pinned.get((label, name or ""))
@@ -579,7 +579,7 @@ def agent_topic(path: str) -> Topic:
 
 
 def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
-    """Yield the properties of a PlatformAgent that the review compares and its lock records."""
+    """Yield the properties to compare that can be read from a PlatformAgent's lock."""
     yield Fact(topics.VERSION, "", "operator", lock.upstream)
     yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
     volumes = lock.image_volumes
@@ -607,7 +607,7 @@ def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
 
 
 def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield the properties to compare that a PlatformAgent's lock does not record, such as config values."""
+    """Yield the properties to compare that are not in a PlatformAgent's lock, such as config values."""
     yield from _platform_agent_spec_facts(compiled.agent)
     yield from _merged_env_facts(compiled)
     yield from _merged_config_facts(compiled)
@@ -625,7 +625,7 @@ def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
     """Yield, for comparison, each environment variable that results from merging all plugins.
 
-    Removing a variable widens access only if it overrode an operator default, which then applies again.
+    Removing a variable widens access only if that restores a default value set by the operator.
     """
     defaults = operator_defaults(compiled.agent)
     for entry in compiled.env:
@@ -638,8 +638,8 @@ def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
     """Yield, for comparison, each config value that plugins can set, after all plugins are merged.
 
     Removing a single key counts as widening, because an unknown default then applies. Removing a whole
-    toolset or enabled chat platform does not. So each toolset and enabled platform has its own
-    `Fact.scope`: `compare_facts` treats a removal as neutral if the value's whole scope is gone.
+    toolset or enabled chat platform does not. To tell the two cases apart, each toolset and enabled platform
+    gets its own `Fact.scope`. `compare_facts` treats the removal of a whole scope as neutral.
     """
     for file, config in config_map_values(compiled.agent, compiled.configured).items():
         for subtree in (name for name in ALLOWED_SUBTREES if name in config):

@@ -20,7 +20,7 @@ _INVISIBLE: Final = (
 _EMOJI: Final = "\xa9\xae\u203c\u2049\u2122-\u2bff\u3030\u303d\u3297\u3299\U0001f000-\U0001faff"
 _RIGHT_TO_LEFT: Final = "\u0590-\u061b\u061d-\u08ff\ufb1d-\ufdff\ufe70-\ufefc"
 _JOINING: Final = f"{_RIGHT_TO_LEFT}\u0900-\u109f\u1780-\u17b3\u17b6-\u17ff\u1820-\u18af"
-"""The scripts whose spelling uses joiners or a zero-width space, such as Persian, Hindi and Thai."""
+"""The writing systems whose spelling needs zero-width characters, such as Persian, Hindi and Thai."""
 _TAG_OFFSET: Final = 0xE0000
 _FLAGS: Final = "|".join(
     "".join(chr(_TAG_OFFSET + ord(c)) for c in f"gb{it}\x7f") for it in ("eng", "sct", "wls")
@@ -40,7 +40,7 @@ _ORDINARY: Final = (
 _RUN: Final = re.compile(f"(?:{'|'.join(_ORDINARY)})(?![{_INVISIBLE}])|([{_INVISIBLE}]+)")
 _ANY: Final = re.compile(f"[{_INVISIBLE}]")
 _SELECTORS: Final = {it: index for index, it in enumerate((*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0)))}
-"""Maps each variation selector to the byte that it conventionally encodes."""
+"""Maps each Unicode variation selector to the byte that it stands for when used to smuggle text."""
 
 
 def reveal(text: str) -> str:
@@ -70,7 +70,7 @@ def _decode(run: str) -> str:
 
 
 def _read_bytes(run: str) -> Iterator[bytes]:
-    """Decode hidden characters in three ways: as Unicode tags, as variation selectors and as binary."""
+    """Yield possible decodings of hidden characters: as Unicode tags, variation selectors or bits."""
     yield bytes(it - _TAG_OFFSET for it in map(ord, run) if _TAG_OFFSET + 0x20 <= it < _TAG_OFFSET + 0x7F)
     yield bytes(_SELECTORS[it] for it in map(ord, run) if it in _SELECTORS)
     for one in sorted(set(run)) if len(set(run)) == 2 and len(run) % 8 == 0 else ():

@@ -95,7 +95,7 @@ def format_markdown(review: Review, limit: int) -> str:
 
 
 def _format_tests(review: Review, limit: int) -> str:
-    """List the changed cases, and then add the diffs of their transcripts while they fit."""
+    """List the changed test cases, then add the diffs of their transcripts, up to `limit` characters."""
     head = f"\n**{format_test_verdict(review)}**\n"
     rows = [f"\n- {code_span(it.title)}: {it.summary}\n" for it in review.tests]
     patches = [_format_lines(it.patch) for it in review.tests]

@@ -76,11 +76,11 @@ class SubjectSnapshot:
     Attributes:
         messages: The errors that explain `state`.
         files: The files that rendering would produce.
-        prepared: Loads the properties from the source manifests. None if they do not compile.
-        committed: Loads them from the committed lock. None if it is missing or unreadable.
+        prepared: Loads the properties from the source manifests. None if the manifests do not compile.
+        committed: Loads the properties from the committed lock. None if the lock is missing or unreadable.
         description: Overrides the default description of `state`.
         fields: Loads the digests of its manifest fields.
-        places: For an Agent object, the entry points that build it, or else its file.
+        places: For an Agent object, the entry points that build it or, if there are none, its file.
     """
 
     state: LockState
@@ -132,7 +132,7 @@ class DiffNode:
 
     @property
     def name(self) -> str:
-        """The binding's name."""
+        """The name of the plugin, or the name by which the parent agent calls the sub-agent."""
         return self.path.rpartition("/")[2]
 
 
@@ -199,9 +199,9 @@ class Caveat:
 
     @property
     def widens(self) -> bool:
-        """Whether this problem, such as a stale lock, makes the review report widening.
+        """Whether this problem, such as a stale lock, counts as widening access.
 
-        It normally does, because the review cannot tell what is deployed. The exception is an old lock that
+        Most problems do, because the review cannot tell what is deployed. The exception is an old lock that
         is stale only because another kagent-render release wrote it, as is normal after an upgrade.
         """
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
@@ -341,8 +341,8 @@ def _lock_only_changes(
 ) -> tuple[Change, ...]:
     """Return the differences between the two committed locks that are not in `source_changes`.
 
-    For example, if a host was added earlier without rendering, the commit that finally renders it changes the
-    lock but no manifest.
+    For example, suppose that one commit adds a host without rendering. A later commit that renders the host
+    changes the lock but no manifest.
     """
     sides = [side for side in (before, after) if side is not None]
     unsure = any(side.state not in (LockState.CURRENT, LockState.OTHER_RELEASE) for side in sides)
@@ -369,7 +369,7 @@ class SideRef:
 
 @dataclass(frozen=True, slots=True)
 class SideErrors:
-    """The compile errors of one version of a project and, for the new version, its outdated skill pins."""
+    """The compile errors of one version of a project. The new version also lists outdated skill pins."""
 
     side: SideRef
     root: Root
@@ -411,7 +411,7 @@ class Review:
         subjects: The agents, PlatformAgents and projects that changed or have a problem, like a stale lock.
         unchanged: How many agents, PlatformAgents and projects have nothing to report.
         errors: Compilation errors, grouped by version and project.
-        tests: The test cases that changed, with those that pass last. They never affect `widens`.
+        tests: The test cases that changed. Passing cases come last. Tests never affect `widens`.
     """
 
     base: SideRef

@@ -1,7 +1,8 @@
 """Follow references between Kubernetes objects of any kind, without knowing their schemas.
 
-A string counts as a reference if an object has that name, and if the field's name or a `kind` field next to
-it suggests that object's kind. False matches are possible, but they only make a review stricter.
+A string counts as a reference if it is an object's name and its context suggests that object's kind. The
+context is the field's name, or a `kind` field next to it. False matches are possible, but they only make a
+review stricter.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _FIELD_NAMES: Final = {
     "RemoteMCPServer": "server$",
     "PersistentVolumeClaim": "claimname",
 }
-"""For each kind, a pattern for the lower-case names of fields that refer to it. Defaults to the kind."""
+"""Maps a kind to a regex for the lower-case field names that refer to it. The default is the kind's name."""
 
 _ADDRESS_FIELD: Final = re.compile("url$|host$|endpoint$")
 _CLUSTER_HOST: Final = re.compile(
@@ -51,9 +52,9 @@ class Reference:
     """A possible reference to an object.
 
     Attributes:
-        hint: The lower-case kind, or the name of the field.
+        hint: A clue to the object's kind: either the kind in lower case, or the name of the referring field.
         is_compiled: Whether the renderer reads the object, so that the review already shows its changes.
-        is_server: Whether the object is the address of an MCP server.
+        is_server: Whether the reference comes from the address of an MCP server.
     """
 
     hint: str
@@ -93,7 +94,7 @@ def list_references(document: Document) -> Iterator[Reference]:
 
 
 def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
-    """Yield the kind, namespace and name of an object, and of the objects that it creates or extends."""
+    """Yield (kind, namespace, name) of an object and of those it affects, such as a Secret it creates."""
     ref, value = document.ref, document.value
     yield ref.kind, ref.namespace, ref.name
     if ref.kind in ("MCPServer", "Endpoints"):
@@ -113,7 +114,7 @@ def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
 
 
 class ObjectIndex:
-    """Looks up references among some objects. An object without a namespace matches every namespace."""
+    """Finds the objects that a reference may point to. Objects without a namespace match any namespace."""
 
     def __init__(self, documents: Iterable[Document]) -> None:
         self.documents = list(documents)
@@ -131,7 +132,7 @@ class ObjectIndex:
         ]
 
     def find(self, reference: Reference) -> list[Document]:
-        """Return the objects that a reference may mean. For an MCP server, include its workloads."""
+        """Return the objects that a reference may point to, including an MCP server's workloads."""
         named = self.find_named(reference.namespace, reference.name)
         hint = reference.hint
         found = [
@@ -159,7 +160,7 @@ class ObjectIndex:
 
 
 def find_chart_settings(index: ObjectIndex, checkout: Checkout) -> Iterator[Document]:
-    """Yield the objects that install kagent's Helm chart, its values files and its role bindings."""
+    """Yield the objects that install kagent's Helm chart, the chart's values, and its role bindings."""
     for name in _CHART_ACCOUNTS:
         yield from index.find(Reference("serviceaccount", None, name))
     for document in index.documents:

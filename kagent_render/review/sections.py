@@ -28,8 +28,8 @@ class Section:
     """A section of the review, for one agent or project, or for a group of agents with the same changes.
 
     Attributes:
-        subject: What the section is about. The heading summarizes all its changes, including those that
-            were moved to a group's section.
+        subject: The agent or project that the section is about. The heading summarizes all its changes,
+            including those that are shown in a group's section.
         changes: The changes to show in this section.
         agents: The members of a group. Empty for a single agent or project.
         note: Says how many of the changes were moved to a group's section.

@@ -121,7 +121,7 @@ class RootSnapshot:
         root_subject: The project's own configuration and errors.
         subjects: Its agents and PlatformAgents.
         run: The compiler's result, or None if the configuration is invalid.
-        tolerated: The errors that do not affect the review, as warnings.
+        tolerated: Errors that were downgraded to warnings, because they do not affect the review.
     """
 
     root: Root
@@ -220,7 +220,7 @@ def _error_messages(diagnostics: Iterable[Diagnostic]) -> tuple[str, ...]:
 
 
 def _find_places(run: RootRun) -> dict[Owner, frozenset[str]]:
-    """Return the entry points that build each Agent object, or else its file."""
+    """Map each Agent object to the entry points that build it or, if there are none, to its file."""
     built: defaultdict[ObjectRef, list[tuple[str, object]]] = defaultdict(list)
     for entry in run.preparation.entrypoints:
         for it in (with_default_namespace(it, run.config.namespace) for it in entry.documents):
@@ -303,10 +303,10 @@ class _SubjectLoader:
     def _with_committed_lock(
         self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]
     ) -> SubjectSnapshot:
-        """Add the lock that is committed in Git to `side`, the review's data for one version of an agent.
+        """Return `side`, the snapshot of one version of an agent, with the agent's committed lock added.
 
-        This is done only if the lock does not match the manifests. The review can then also show how the
-        committed locks differ, not only how the manifests do.
+        The lock is added only if it does not match the manifests. The review can then show how the committed
+        locks differ, as well as how the manifests differ.
         """
         if side.is_current:
             return side
@@ -366,7 +366,7 @@ class SkillReader:
         return None
 
     def find_plugin(self, pair: PairRef, described: str | None) -> Package | None:
-        """Download a whole plugin package. `described` is its source, formatted as in the review."""
+        """Download all files of an agent's plugin package. `described` is the result of `describe_source`."""
         plugins = (it for template in self._templates(pair, None) for it in template.plugins)
         sources = {it.source for it in plugins if describe_source(source_identity(it.source)) == described}
         return self._package(sources.pop(), from_source=True) if len(sources) == 1 else None

@@ -1,8 +1,8 @@
 """Prove that Helm templates give the same result in every cluster and at any time.
 
-A template can learn about its surroundings in two ways: by calling a function, or by reading Helm's top-level
-object, called the *context* here. Both are checked against allowlists. The context itself may only be stored
-in a new variable or passed to a named template, so no function can reach its other fields.
+A template can learn about the cluster or the time by calling a function, or by reading Helm's top-level
+object (the *context*). Allowlists limit both the functions and the context's fields. To keep a function from
+reading other fields, the whole context may only be stored in a new variable or passed to a named template.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _TOP_LEVEL: Final = b""
 
 
 class _NotAllowedError(Exception):
-    """A template uses the context in a way that is not on the allowlist."""
+    """A template uses Helm's top-level object (the context) in a way that is not on the allowlist."""
 
 
 def is_cluster_independent(files: Iterable[bytes]) -> bool:
@@ -67,7 +67,7 @@ def is_cluster_independent(files: Iterable[bytes]) -> bool:
 
 
 class _ContextChecker:
-    """Checks every use of the context in a chart's templates.
+    """Checks every use of Helm's top-level object (the context) in a chart's templates.
 
     In each method, `holders` is the set of names that may refer to the context, such as `.`, `$` or `$root`.
     """
@@ -83,7 +83,7 @@ class _ContextChecker:
                     raise _NotAllowedError
 
     def check_template(self, name: object) -> None:
-        """Check every definition of a template that receives the context."""
+        """Check every definition of the named template `name`, which receives Helm's root context."""
         for body in self._unchecked.pop(name, ()):
             self._check_nodes(body, {".", "$"})
 
@@ -104,7 +104,7 @@ class _ContextChecker:
                     self._check_nodes(otherwise, set(holders))
 
     def _check_value(self, value: Operand | Command, holders: set[str]) -> None:
-        """Check that an expression yields neither the context nor one of its forbidden fields."""
+        """Raise an error if an expression exposes Helm's root context or one of its forbidden fields."""
         parts: Iterable[Operand | Command] = ()
         match value:
             case Command((Function("include"), name, argument)) if _is_context(argument, holders):
@@ -126,7 +126,7 @@ class _ContextChecker:
 
 
 def _context_path(value: Operand, holders: set[str]) -> tuple[str, ...] | None:
-    """Return the field names that an operand looks up in the context, or None if it reads something else."""
+    """Return the field path that an operand reads from Helm's root context, or None for any other operand."""
     if isinstance(value, Variable):
         return value.names if value.name in holders else None
     if isinstance(value, Dot | Field) and "." in holders:

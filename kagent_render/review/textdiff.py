@@ -19,7 +19,7 @@ _BASE_COMPARISON_BUDGET: Final = 1_000_000
 """The number of line comparisons that any diff may use. Very long texts are allowed more."""
 _COMPARISON_BUDGET_PER_LINE: Final = 100
 _AUTOJUNK_LINES: Final = 200
-"""From this length, `SequenceMatcher` ignores frequent lines."""
+"""The number of lines at which `SequenceMatcher` starts to ignore frequently repeated lines."""
 
 Opcode = tuple[str, int, int, int, int]
 

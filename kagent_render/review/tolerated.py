@@ -18,7 +18,7 @@ from kagent_render.review.snapshot import BLOCKED, RootSnapshot
 def tolerate_old_errors(
     before: RootSnapshot, after: RootSnapshot, has_changed: Callable[[str], bool]
 ) -> tuple[RootSnapshot, RootSnapshot]:
-    """Turn unchanged errors into warnings in both versions. `has_changed` takes a repository path."""
+    """Downgrade errors that both versions share to warnings. `has_changed` tells whether a file changed."""
     old, new = ({_identify(it) for it in side.diagnostics if it.is_error} for side in (before, after))
     touched = {
         _identify(error)
@@ -57,7 +57,7 @@ def _identify(error: Diagnostic) -> object:
 
 
 def _find_files(error: Diagnostic, side: RootSnapshot) -> Iterator[str]:
-    """Yield the files involved in an error: its own, the failed build's inputs, and referenced manifests."""
+    """Yield the files involved in an error: the one it points to, build inputs and referenced manifests."""
     if side.preparation is None or error.source is None:
         return
     paths, documents = {error.source.path}, side.preparation.documents

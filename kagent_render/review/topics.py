@@ -63,7 +63,7 @@ def _on_transition_to(value: str, effect: Effect, text: str) -> Classifier:
 
 
 def _classify_credential(before: str, after: str) -> Effect:
-    """Return NARROWS only if the same credential moves from the environment to the egress gateway."""
+    """Return NARROWS only if the agent loses direct access to a credential that the gateway now injects."""
     return Effect.NARROWS if after == f"{before}{PLACEHOLDER_SUFFIX}" else Effect.WIDENS
 
 
@@ -128,13 +128,13 @@ class EffectRule:
 
 
 GRANT: Final = EffectRule(WIDENS, NARROWS, WIDENS)
-"""For something that gives an agent access, such as a tool or a host."""
+"""The rule for something that gives an agent access, such as a tool or a host."""
 
 ALWAYS_WIDENS: Final = EffectRule(WIDENS, WIDENS, WIDENS)
-"""For settings that could either restrict or extend access."""
+"""The rule for settings that could either restrict or extend access. Any change counts as widening."""
 
 ALWAYS_NEUTRAL: Final = EffectRule(NEUTRAL, NEUTRAL, NEUTRAL)
-"""For settings that do not affect access."""
+"""The rule for settings that do not affect access."""
 
 
 @dataclass(frozen=True, slots=True)

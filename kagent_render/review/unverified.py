@@ -1,8 +1,8 @@
 """Find edits whose effect on the cluster the renderer cannot compute, for the target `kagent/v1`.
 
 On that target Flux or Argo CD evaluates Helm charts and Jsonnet itself, and kagent's controller runs the
-result without a lock. An edit to those files therefore counts as widening access, unless the renderer is sure
-to build the same result. All paths are relative to the repository.
+result without a lock. An edit to those files therefore counts as widening access, unless the renderer can
+prove that its own build gives the same result. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kagent_render.sources.releases import Release
 
 _TEMPLATE: Final = re.compile(r"(charts/[^/]+/)*templates/")
 _OPAQUE: Final = re.compile(r"(charts/[^/]+/)*charts/[^/]*\.tgz$|[^\\]*\\")
-"""Matches a packaged subchart, or a name with a backslash, which Helm treats as a separator in a package."""
+"""Matches a packaged subchart, or a file name with a backslash, which Helm may read as a path separator."""
 _SETTINGS: Final = re.compile(r"(Chart|requirements)\.(yaml|lock)|\.helmignore|\.argocd-source.*")
 """Matches the names of files that select a chart's dependencies, files or values."""
 _DESCRIPTIVE_FIELDS: Final = ("version", "appVersion", "description")
@@ -144,8 +144,9 @@ class UnverifiedEdits:
     def _find_chart_inputs(self, chart: str, built: set[str]) -> Iterator[tuple[str, str]]:
         """Yield `(path, note)` for each file of a chart that needs manual review if it changes.
 
-        Template code, chart settings and release manifests always do. Values, data files and the text of
-        prompts do only if the build by Flux or Argo CD could differ from the renderer's.
+        A change to template code, chart settings or release manifests always needs review. A change to
+        values, data files or prompt text needs it only if Flux or Argo CD could build the chart differently
+        from the renderer.
 
         `built` has the files that the renderer passed to Helm, including those of local dependencies.
         """
@@ -188,7 +189,7 @@ class UnverifiedEdits:
     def _find_jsonnet_inputs(self, directories: Iterable[str]) -> set[str]:
         """Return the Jsonnet files in some directories, and every file that they may import.
 
-        Only Argo CD knows the library path, so an import is assumed to match all files with that base name.
+        Only Argo CD knows Jsonnet's search path, so an import is assumed to match every file with that name.
         """
         pending = [
             path

@@ -1,4 +1,4 @@
-"""List the properties of a kagent 0.x agent that the review compares but its lock does not record.
+"""List the properties to compare for a kagent 0.x agent, other than those that its lock records.
 
 Every field of the agent, and of the objects that it uses, becomes a `Fact`. A field without a specific rule
 gets the category `setting`, in which any change counts as widening access. This module also lets a 0.x agent
@@ -53,7 +53,7 @@ _MODELED_FIELDS: Final = (
     *("skills.refs", "skills.gitRefs", "skills.s3Refs"),
     *("deployment.image", "deployment.cmd", "deployment.args", "deployment.env", "deployment.volumes"),
 )
-"""The fields that are compared separately, in this module or through the lock."""
+"""The fields that have their own comparison rules, and so are not reported as generic settings."""
 
 _TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
 _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
@@ -72,7 +72,7 @@ _SERVER_KIND: Final = re.compile(r"\b(?:RemoteMCPServer|MCPServer|Service) (?:[\
 
 
 def v0_facts(agent: V0Agent) -> Iterator[Fact]:
-    """Yield the properties of an agent and the agents that it calls, except those in `lock_facts`."""
+    """Yield the properties of a 0.x agent and the agents it calls, except those that `lock_facts` yields."""
     for member in agent.members:
         if member.document is not None:
             yield from _spec_facts(member, member.document)
@@ -130,7 +130,7 @@ def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
 
 
 def _variable_facts(path: str, document: Document, parent: str = "") -> Iterator[Fact]:
-    """Yield the Flux variables with unknown values. Other properties show them all as `${...}`."""
+    """Yield a property for each unresolved Flux variable, since field values show them all as `${...}`."""
     for it in check_variables(document):
         yield Fact(
             topics.UNDEPLOYED,
@@ -254,7 +254,7 @@ def read_model(document: Document) -> tuple[Mapping[str, Any], str, str]:
 
 
 def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fact], Sequence[Fact]]:
-    """Remove differences that are only in notation between an agent on kagent 0.x and its 1.0 version.
+    """Normalize the properties of a 0.x agent and its 1.0 version, so that only real differences remain.
 
     The properties are unchanged unless `old` is from 0.x and `new` is not. Allowed hosts are left out,
     because a 0.x agent could connect to any host.

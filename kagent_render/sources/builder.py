@@ -269,7 +269,7 @@ class Builder:
     def _check_substituted(
         self, documents: Sequence[Document], candidate: Candidate, variables: Variables
     ) -> None:
-        """Warn about unresolved Flux variables that could fail the whole build or hide an agent."""
+        """Warn about unresolved Flux variables that could make Flux fail or obscure an object's kind."""
         position = self._finder.position(candidate)
         for it in documents:
             title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
@@ -309,9 +309,9 @@ class Builder:
     ) -> tuple[Document | None, bool]:
         """Return the ConfigMap or Secret that a `substituteFrom` entry names, and whether it is deployed.
 
-        The first choice is a copy deployed along with the Kustomization, then any deployed copy, then any
-        copy at all. Ties go to the nearest file, because each cluster may have its own. Its files are added
-        to `inputs`.
+        If there are several copies, prefer one that is deployed with the Kustomization, then any that is
+        deployed. Among equals, prefer the file nearest the Kustomization, because each cluster may have its
+        own. The files that were read are added to `inputs`.
         """
         namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
 
@@ -381,9 +381,9 @@ def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Doc
 
 
 def _expose_unresolved(document: Document) -> Document:
-    """Replace the markers of unresolved Flux variables with `${...}`, and record the affected fields.
+    """Replace the placeholders for unresolved Flux variables with `${...}`, and record the affected fields.
 
-    The fields are reported as errors when the object is validated. See `substitution.py` for the markers.
+    The fields are reported as errors when the object is validated. `substitution.py` adds the placeholders.
     """
     if not isinstance(document.locator, SourceTrace) or MARKER_PREFIX not in repr(document.value):
         return document
@@ -393,6 +393,6 @@ def _expose_unresolved(document: Document) -> Document:
 
 
 def as_skipped(error: Diagnostic, severity: Severity = Severity.WARNING) -> Diagnostic:
-    """Lower the severity of an error from a build without agents, so that it does not stop the render."""
+    """Downgrade to `severity` the error of a build that has no agents, so that rendering can continue."""
     message = f"skipped manifests that cannot be built: {error.message}"
     return replace(error, reason=Reason.SOURCE_SKIPPED, severity=severity, message=message)

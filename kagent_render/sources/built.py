@@ -31,7 +31,7 @@ class BuildError(RenderError):
 
 
 def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
-    """Create an error that does not quote its source line, which may hold a generated Secret's value."""
+    """Create a build error. Its source line is not shown, because the line may hold a Secret's value."""
     return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
 
 
@@ -55,7 +55,7 @@ def parse_built(text: str, path: str) -> list[Document]:
 
 @dataclass(frozen=True, eq=False)
 class SourceTrace(BuildOrigin):
-    """Finds the place that sets each field of a built object. Files are parsed only when needed.
+    """Finds the file and line that set each field of a built object. Files are parsed only when needed.
 
     Attributes:
         built: The object as it is deployed.
@@ -119,7 +119,7 @@ class SourceTrace(BuildOrigin):
                             yield patch.text_position(location, *inline.locator.locate(found))
 
     def _find_targets(self, path: str) -> list[object]:
-        """Return the `target` of each kustomization entry that names a patch file, or None for no target."""
+        """Return the `target` (or None) of each kustomization entry that lists the patch file `path`."""
         return [
             get_field(document.value, *field[:-1], "target")
             for file in self.patches
@@ -129,7 +129,7 @@ class SourceTrace(BuildOrigin):
         ] or [None]
 
     def _may_apply(self, patch: Document, target: object) -> bool:
-        """Return whether a patch may apply to this object. A patch without a `target` names its object."""
+        """Return whether a patch may apply to this object, going by `target` or the patch's metadata."""
         selector = target or get_field(patch.value, "metadata")
         return self.source is None or may_select(selector, self.source, [self.built])
 

@@ -65,11 +65,11 @@ _IMAGE: Final = re.compile(
 
 @dataclass(frozen=True, eq=False)
 class Deployer:
-    """A Flux Kustomization, or one source of an Argo CD Application. The code calls both a deployer.
+    """A "deployer": a Flux Kustomization, or one source of an Argo CD Application.
 
     Attributes:
         kind: "flux" or "argocd".
-        field: The location in `document` of the mapping that has the `path`.
+        field: The field path in `document` of the mapping that contains `path`, such as `spec.source`.
     """
 
     kind: str
@@ -108,7 +108,7 @@ class Deployer:
         return self.kind == "flux" and apply_policy(built) == "ignore"
 
     def finish(self, built: Document) -> Document:
-        """Add Flux's `commonMetadata` or Argo CD's namespace to an object, as they do after a build."""
+        """Add Flux's `commonMetadata` or Argo CD's namespace to a built object, as those tools do."""
         if self.kind == "argocd":
             return with_default_namespace(
                 built, get_field(self.document.value, "spec", "destination", "namespace")
@@ -120,13 +120,13 @@ class Deployer:
         return built
 
     def report(self, field: FieldPath, message: str, hint: str) -> Diagnostic:
-        """Create an error about an option that the renderer does not follow."""
+        """Create an error about a Flux or Argo CD option that the renderer does not support."""
         position = self.document.position((*self.field, *field))
         return build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint)
 
 
 def apply_policy(document: Document) -> str:
-    """Return the label or annotation that limits how Flux applies an object, in lower case, or ""."""
+    """Return the lower-case value of an object's Flux apply policy label or annotation, such as `ignore`."""
     values = (
         get_field(document.value, "metadata", it, _FLUX_APPLY_POLICY) for it in ("annotations", "labels")
     )
@@ -141,7 +141,7 @@ def _parse_image(text: str) -> dict[str, str]:
 
 
 def find_deployers(document: Document) -> list[Deployer]:
-    """Return the Flux or Argo CD builds that an object defines, except those that use kagent-render."""
+    """Return the builds that a Flux or Argo CD object defines, unless they use the kagent-render plugin."""
     kind = document.ref.group, document.ref.kind
     if kind == ("kustomize.toolkit.fluxcd.io", "Kustomization"):
         return [Deployer("flux", document, ("spec",))] if "spec" in document.value else []
@@ -202,7 +202,7 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
 def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
     """Yield an equivalent kustomization for each Flux or Argo CD object in these files.
 
-    The kustomization has the path of the deployer's file, and its resources are relative to that file.
+    Each result takes the path of the file that defines the object. Its resources are relative to that file.
     """
     files = (it for it in paths if it.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(it)))
     deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
@@ -248,9 +248,9 @@ def _merge_images(existing: object, added: object) -> list[Any]:
 
 
 def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths: Iterable[str]) -> list[str]:
-    """List what Flux or Argo CD applies from `paths`, the files of a directory without a kustomization.
+    """List the resources that Flux or Argo CD applies from a directory that has no kustomization.
 
-    The results are relative to the directory.
+    `paths` has the directory's files. The results are relative to the directory.
     """
     names = [path[len(directory) :].lstrip("/") for path in paths if checkout.find_chart(path) is None]
     if deployer.kind == "flux":
@@ -297,7 +297,7 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
 
 
 def _may_target_agents(rule: object) -> bool:
-    """Return whether an ignore rule in Flux's drift detection may apply to objects that agents use."""
+    """Return whether a rule in Flux's drift detection may ignore changes to objects that agents use."""
     kind = str(get_field(rule, "target", "kind") or "")
     return (
         not kind.isalnum() or "Agent" in kind or any(kind == it for _, it in PRIMARY_KINDS | SUPPORTING_KINDS)
@@ -336,7 +336,7 @@ def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan)
 
 
 def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> Callable[[str], bool]:
-    """Return a function that tells whether Flux removes a file before it builds.
+    """Return a function that tells whether Flux's ignore rules exclude a file from its builds.
 
     `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
     """

@@ -43,7 +43,7 @@ from kagent_render.sources.parsing import (
 from kagent_render.sources.readers import WorkTree
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
-"""Takes file contents by path, and returns the documents of those files that are cached."""
+"""A function that takes file contents by path, and returns the parsed documents of the cached files."""
 
 _MAX_SCAN_BYTES: Final = 256 * 1024 * 1024
 """Size limit for scanning a YAML file for API group names. The limit for parsing is lower."""
@@ -80,8 +80,8 @@ class Sources:
     Attributes:
         charts: The directories of the Helm charts that have kagent objects, but are not entry points.
         uncacheable: The files whose objects do not appear in `documents` exactly as they are written.
-        missing_paths: The errors for missing bases and resources. They are reported only if a rendered
-            agent has lost its manifest. `diagnostics` has each one as a note or warning.
+        missing_paths: The errors for bases and resources that do not exist. `diagnostics` lists them as notes
+            or warnings. They are reported as errors only if a rendered agent's manifest is missing too.
     """
 
     documents: tuple[Document, ...]

@@ -25,7 +25,7 @@ from kagent_render.sources.kustomize import BuildPlan, Planner
 from kagent_render.sources.parsing import ParsedFile, is_unrelated_json, mentions_deployer, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
-"""Kinds that matter only if an agent refers to them."""
+"""The kinds of objects that the renderer needs only if an agent refers to them."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -38,9 +38,9 @@ class Candidate:
 
     @property
     def identity(self) -> tuple[str, str | None, str]:
-        """The defining file, the Flux or Argo CD object's name if any, and the kustomization to build.
+        """A key for this build: its file, its Flux or Argo CD object's name if any, and its kustomization.
 
-        The key is the same whether the deployer was read from its file or from its parent's build output.
+        A Flux or Argo CD object has the same key whether it was read from a file or from a build's output.
         """
         return self.path, self.deployer.document.ref.name if self.deployer else None, self.plan.path
 
@@ -156,9 +156,9 @@ class Finder:
     def find_missing_paths(
         self, candidates: Iterable[Candidate]
     ) -> Iterator[tuple[Candidate, Diagnostic, str]]:
-        """Yield each missing path that these builds, or the builds that they deploy, include, with its error.
+        """Yield each missing path, with its error, that `candidates` or their nested builds refer to.
 
-        A Flux or Argo CD object's own `path` counts only if that object is known to read this repository.
+        The `path` of a Flux or Argo CD object is checked only if the object is known to read this repository.
         """
         found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
         origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
@@ -179,7 +179,7 @@ class Finder:
         return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """Return the builds that are not part of another, starting with those that use Flux or Argo CD."""
+        """Return the builds that no other build includes. Those that involve Flux or Argo CD come first."""
         reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
 
         def includes(outer: Candidate, inner: Candidate) -> bool:
@@ -200,7 +200,7 @@ class Finder:
         )
 
     def is_foreign(self, candidate: Candidate) -> bool:
-        """Return whether a Flux Kustomization reads a different repository from the `flux-system` source.
+        """Return whether a Flux Kustomization reads another repository than the `flux-system` source does.
 
         Git remotes are not consulted, because the result must not depend on how the repository was cloned.
         """

@@ -39,13 +39,13 @@ _ERROR_DETAIL: Final = re.compile(
     r"(?:>|execution error at \(.*?\)|JSON):\s++(?!error calling include:|nil pointer|yaml: line \d)(.*)",
     re.DOTALL,
 )
-"""Matches the end of a Helm error, which can quote a value."""
+"""Matches the last part of a Helm error message, which may quote a sensitive value."""
 _MAX_CHARTS: Final = 200
 _API_VERSIONS: Final = (
     "api.kagent.dev/v1alpha3",
     *(f"{group}/v1alpha3/{kind}" for group, kind in sorted(PRIMARY_KINDS) if group == "api.kagent.dev"),
 )
-"""The APIs of kagent 1.0. Charts often leave out their agents unless `.Capabilities` lists these."""
+"""The kagent 1.0 APIs to declare to Helm. Charts often omit their agents unless `.Capabilities` has them."""
 
 
 @dataclass
@@ -176,7 +176,7 @@ class ChartBuild:
 
 
 def _require_same(first: list[Document], second: list[Document]) -> None:
-    """Reject a chart whose agents differ from one run to the next, because no lock could match them."""
+    """Reject a chart whose agents differ between two builds, because their locks would always be stale."""
     used, values = find_config_map_names(first), {it.ref: it.value for it in second}
     for document in {it.ref: it for it in first}.values():
         again = values.get(document.ref, {})

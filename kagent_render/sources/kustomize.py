@@ -1,9 +1,9 @@
 """Collect the files that a kustomization needs, check that it is safe to build, and run kustomize.
 
 kustomize treats almost any path as a possible URL, and has no offline mode. Every reference is therefore
-checked here first. Kustomizations and plugin configurations are written out again from their parsed form, so
-that kustomize cannot interpret them differently. See
-https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
+checked here first. kustomize gets re-serialized copies of the checked files, so that it cannot parse them
+differently from this module. See https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for
+the fields.
 """
 
 from __future__ import annotations
@@ -57,17 +57,17 @@ class BuildPlan:
         path: The kustomization file. It does not exist if Flux or Argo CD applies a plain directory.
         inputs: Every file that the kustomization refers to, including missing and omitted ones.
         resources: The files that contain complete objects.
-        scanned: The files and directories that a deployer takes from a directory without a kustomization.
+        scanned: What Flux or Argo CD picks up from a directory that has no kustomization.
         patches: The files that may contain patches, in the order of application.
         rewritten: The YAML documents that kustomize gets in place of a file's own content.
         generated: The names in `configMapGenerator` and `secretGenerator`.
         file_secrets: The names of the generated Secrets that take their data from files.
-        secret_files: Maps each of those files to whether it is an env file.
+        secret_files: Maps each file that a generated Secret reads to whether it is an env file.
         transforms: False if every kustomization in the tree only lists resources.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
-        missing_paths: Maps each error about a missing resource or unreadable kustomization to that path,
-            including the errors in omitted kustomizations.
+        missing_paths: Maps each error about a missing resource or unreadable kustomization to its path. This
+            includes the errors in `omitted`.
     """
 
     path: str
@@ -321,7 +321,7 @@ class _Scanner:
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
-        """Reject a kustomization that is used as a data file. It would overwrite our validated copy."""
+        """Reject a kustomization used as a data file, because its raw text would replace the checked copy."""
         if is_kustomization(path):
             self._reject(at, "a kustomization file cannot be used in this field", "rename the file")
 
@@ -404,10 +404,10 @@ def _parse(data: bytes) -> list[Any]:
 
 
 def _parse_inline(entry: object) -> list[Any]:
-    """Parse an entry that holds objects as YAML text. Return nothing if the entry must be a path.
+    """Parse a kustomization entry that holds inline YAML objects. Return [] if the entry is a path.
 
-    If kustomize cannot parse the text, it treats it as a path. The text must therefore also be harmless as a
-    path.
+    kustomize reads any text that it cannot parse as a path, so text that would be an unsafe path also gives
+    [].
     """
     if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
         return []
@@ -441,7 +441,7 @@ class KustomizeBuild:
 
     @cached_property
     def texts(self) -> list[str]:
-        """The YAML of each object, or "" for an unrelated object that contains a Secret's value."""
+        """The YAML of each built object, or "" for an unneeded object that contains a Secret's value."""
         return self._cache(self._files, self._run_checked)
 
     @cached_property
@@ -485,7 +485,7 @@ class KustomizeBuild:
         return run_builder("kustomize", self._arguments, files, self._position, self._explain)
 
     def _run_checked(self) -> list[str]:
-        """Run kustomize, and fail if a Secret's value was copied into an object that is compiled."""
+        """Run kustomize, and fail if it copied a Secret's value into an object that the renderer compiles."""
         texts, plan = self._run(self._files), self._plan
         rewritten = {path: list(map(blank_value, it)) for path, it in plan.rewritten.items()}
         files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
@@ -525,7 +525,7 @@ class KustomizeBuild:
 def check_images(
     checkout: Checkout, plan: BuildPlan, built: Sequence[Document], texts: Sequence[str]
 ) -> Iterator[Diagnostic]:
-    """Warn about each entry of `images` that names the image of a kagent object, but changes no object."""
+    """Warn if a kustomization's `images` entry names a kagent object's image but has no effect."""
     entries = [
         (path, it)
         for path, values in plan.rewritten.items()
@@ -558,7 +558,7 @@ def check_images(
 
 
 def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
-    """Read a file for kustomize. If it is invalid or encrypted but unrelated to agents, return it empty."""
+    """Read an input file for kustomize. An invalid or encrypted resource without agents reads as empty."""
     data = checkout.read(path)
     if path not in plan.resources or mentions_compiled_version(data):
         return data

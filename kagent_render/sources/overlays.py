@@ -227,7 +227,7 @@ def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
 
 
 def _changes_metadata(item: Document, block: str, pairs: object) -> bool:
-    """Return whether kustomize's labels or annotations would change `item` in a way that must be reported.
+    """Return whether a kustomization would overwrite one of the labels or annotations of `item`.
 
     `block` is "labels" or "annotations", and `pairs` has the keys and values to set. Adding a key is
     harmless, but changing the value of an existing key is not.

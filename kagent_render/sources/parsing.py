@@ -32,7 +32,7 @@ _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: 
 
 @value_class
 class ParsedFile:
-    """The objects in a file that the renderer uses, and whether it may also configure Flux or Argo CD."""
+    """The relevant objects in a file, and whether the file may also contain Flux or Argo CD objects."""
 
     documents: Sequence[Document] = ()
     diagnostics: Sequence[Diagnostic] = ()
@@ -113,7 +113,7 @@ def mentions_primary_group(data: bytes) -> bool:
 
 
 def mentions_compiled_version(data: bytes) -> bool:
-    """Return whether a file has an API version that the renderer compiles, and so must be valid YAML.
+    """Return whether a file's text contains an `apiVersion` that the renderer compiles.
 
     Unlike `mentions_primary_group`, this ignores URLs, label keys, RBAC rules and other projects' groups,
     such as `triage.kagent.dev`.
@@ -164,7 +164,7 @@ def describe_unreadable(
     """Build the diagnostic for a file or directory that may contain manifests but was not read.
 
     It is an error if `fatal` is set, or for the project directory or `.kagent`. Otherwise it is a warning.
-    `escalate_unread_sources` later makes the warning an error if a rendered agent's manifest is missing.
+    `escalate_unread_sources` turns the warning into an error if an agent has output but no manifest.
     """
     required = path in ("", ".kagent")
     return Diagnostic(

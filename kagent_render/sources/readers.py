@@ -53,7 +53,7 @@ _SPLIT_INDEX_HINT: Final = (
     "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
     " `git sparse-checkout reapply --no-sparse-index`"
 )
-"""Error message for an index that is corrupt or in a format that dulwich does not support."""
+"""The error message for a Git index that is corrupt or in a format that dulwich does not support."""
 
 _SUBMODULE_MODE: Final = 0o160000
 _PLAIN_INDEX_HEADER: Final = b"DIRC\0\0\0\2"

@@ -34,7 +34,7 @@ class Release:
     has_overrides: bool
 
     def is_built_by(self, entry: EntryPoint, checkout: Checkout) -> bool:
-        """Return whether an entry point of the project in `checkout` has the same chart and values."""
+        """Return whether the entry point `entry` builds the same chart and values as this release."""
         if self.has_overrides or entry.kind != "helm" or checkout.to_repository(entry.path) != self.chart:
             return False
         listed = tuple(map(checkout.to_repository, entry.values))
@@ -84,7 +84,7 @@ def _if_local(
 def check_releases(
     checkout: Checkout, paths: Iterable[str], entrypoints: list[EntryPoint]
 ) -> Iterator[Diagnostic]:
-    """Warn about the releases in these files that install agents and match no entry point."""
+    """Warn about Helm releases that install agents with a chart or values that no entry point builds."""
     for release in find_releases(checkout, paths):
         if any(release.is_built_by(it, checkout) for it in entrypoints):
             continue

@@ -17,7 +17,7 @@ from kagent_render.manifests.objects import as_list, as_mapping
 from kagent_render.sources.built import split_stream
 
 NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
-"""Matches the suffix that a kustomize generator derives from an object's content."""
+"""Matches the hash suffix that kustomize appends to the name of a generated Secret or ConfigMap."""
 
 _BLANK: Final = "AAAA"  # valid as base64 and as text
 _SECRET_KIND: Final = re.compile(r"""kind["']?\s*:\s*["']?Secret(?:Generator)?\b""")
@@ -75,6 +75,6 @@ def without_comments(text: str) -> str:
 
 
 def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
-    """Yield the index of each object in `real` that differs in `blanked`, the build with dummy Secrets."""
+    """Yield the index of each object in `real` that changes when built with dummy Secrets (`blanked`)."""
     known = {NAME_HASH.sub("", blank_secrets(it)) for it in blanked}
     return (index for index, it in enumerate(real) if NAME_HASH.sub("", blank_secrets(it)) not in known)

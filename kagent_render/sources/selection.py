@@ -99,7 +99,7 @@ class _ProjectBuild:
         return claimed
 
     def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
-        """Report a missing path as an error if it probably held agents, or else add it to `missing_paths`."""
+        """Report each missing path that probably held agents. Add the others to `missing_paths`."""
         diagnostics = self.builder.diagnostics
         unclaimed = [it for it in self._files.keys() - claimed if self._finder.has_primary(it)]
         for candidate, error, path in self._finder.find_missing_paths(candidates):
@@ -114,9 +114,9 @@ class _ProjectBuild:
                 diagnostics.append(skipped[-1])
 
     def _has_lost_agents(self, candidate: Candidate, missing: str, unclaimed: Iterable[str]) -> bool:
-        """Return whether an overlay appears to be meant for agents that it no longer includes.
+        """Return whether an overlay seems to have lost its agents because the path `missing` does not exist.
 
-        After a file or directory is renamed, those agents would be compiled without the overlay's changes.
+        This happens after a rename. The agents would then be compiled without the overlay's patches.
         """
         plan, deployer = candidate.plan, candidate.deployer
         if not (plan.transforms or deployer):
@@ -191,7 +191,7 @@ class _ProjectBuild:
             self.builder.add(candidate, candidates, listed=True)
 
     def _report_unrelated(self, candidates: Iterable[Candidate]) -> Iterator[Diagnostic]:
-        """Report each broken, unrelated kustomization as a note, or as a warning if it may hide agents."""
+        """Report broken kustomizations that the project does not use. Warn only if they may hide agents."""
         is_empty = not self.builder.entrypoints and not any(map(self._finder.has_primary, self._files))
         for it in candidates:
             if it.plan.errors and not it.deployer and not self._is_built(it.path):

@@ -19,10 +19,10 @@ _MAX_OPERATORS: Final = 3
 
 
 def may_select(target: object, written: Document, builds: Sequence[Document]) -> bool:
-    """Return whether a target matches an object. A condition that cannot be evaluated counts as a match.
+    """Return whether a patch's `target` may match an object. If that cannot be decided, return True.
 
-    A patch can apply before or after an overlay changes the object's metadata. Each condition may therefore
-    hold for the object as it is `written`, or for any of the `builds` in which it is deployed.
+    A patch can apply before or after an overlay changes the object's metadata. So each condition is tested
+    against the object as `written`, and against each of its deployed forms in `builds`.
     """
     ref, documents = written.ref, (written, *builds)
     values = {

@@ -4,8 +4,8 @@ Flux substitutes in the YAML text of each built object, so a value can become a 
 https://fluxcd.io/flux/components/kustomize/kustomizations/#post-build-variable-substitution.
 
 An expression whose value is unknown is replaced with a *marker*: a placeholder word that encodes the error
-message. A marker can pass through another Kustomization's variables, and is reported only if it ends up in an
-object that an agent uses.
+message. A marker can be passed on to another Kustomization as a variable. Its error is reported only if it
+ends up in an object that an agent uses.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Variables:
     Attributes:
         values: The value of each variable, or an error placeholder if it comes from a Secret.
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
-        overridable: Maps a variable to an entry of `unknown` that is listed later and so could override it.
+        overridable: Maps a variable to a later `substituteFrom` entry in `unknown`, which could override it.
         optional: The optional entries of `substituteFrom` that are not in the repository.
         undeployed: The variables that come from an object that nothing deploys.
         undefined: The error messages of the variables that `substitute` has found to be undefined.
@@ -76,7 +76,7 @@ class Variables:
         self.undeployed.discard(name)
 
     def applies_to(self, document: Document) -> bool:
-        """Return whether Flux substitutes in an object. It does not if there are no variables at all."""
+        """Return whether Flux substitutes variables in an object. Without any variables, it does not."""
         settings = (get_field(document.value, "metadata", it, _OPT_OUT) for it in ("labels", "annotations"))
         return bool(self.values or self.unknown or self.always) and "disabled" not in settings
 
@@ -136,7 +136,7 @@ def load_variables(
 ) -> Variables:
     """Collect the variables of `postBuild`.
 
-    `find` takes the kind and name of a ConfigMap or Secret, and returns it and whether anything deploys it.
+    `find(kind, name)` returns a ConfigMap or Secret, and whether any build deploys that object.
     """
     variables = Variables(always=post_build.get("substituteStrategy") == "Always")
     for reference in as_list(post_build.get("substituteFrom")):
@@ -167,7 +167,7 @@ def list_variables(text: str) -> set[str]:
 
 
 def mark_emptied(before: Any, after: Any) -> Any:
-    """Return `after` with an error marker in each field that substitution changed from a string to null."""
+    """Return `after`, with an error placeholder in each string field that substitution turned into null."""
     if isinstance(after, dict):
         return {key: mark_emptied(get_field(before, key), it) for key, it in after.items()}
     if isinstance(after, list):
@@ -181,7 +181,7 @@ def mark_emptied(before: Any, after: Any) -> Any:
 
 
 def _mark(problem: str) -> str:
-    """Return a placeholder for an unresolved variable. It holds the error in hex, so it is safe in YAML."""
+    """Return a placeholder for an unresolved variable, with the error message hex-encoded to be YAML-safe."""
     return f"{MARKER_PREFIX}{problem.encode().hex()}x"
 
 

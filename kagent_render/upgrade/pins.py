@@ -1,4 +1,4 @@
-"""Find the pins in a project's manifests, and the text that must change to update each one.
+"""Find the pinned versions in a project's manifests, and the text to edit to update each one.
 
 A *pin* is an image digest, a Git commit or an S3 version ID. The manifests are not validated first, so
 that a user can write a plain tag or branch and have it pinned.
@@ -40,7 +40,7 @@ _BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
 _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
 
 Rebuild = Callable[[Mapping[str, str]], Iterable[Document]]
-"""Takes new file contents by path, and returns the objects that the project would have with them."""
+"""A function that takes new file contents by path, and returns the objects that the project then builds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +119,7 @@ class Pin:
 
     @property
     def names(self) -> set[str]:
-        """The names that `upgrade NAME` accepts for this pin: its object, skills, image or repository."""
+        """The names that select this pin in `upgrade NAME`, such as the name of its skill or image."""
         ref = self.document.ref
         names = {ref.name, f"{ref.kind}/{ref.name}", f"{ref.namespace}/{ref.name}"} if ref.name else set()
         if "source" in self.field:
@@ -157,7 +157,7 @@ def find_pins(
     entrypoints: Sequence[EntryPoint] = (),
     rebuild: Rebuild | None = None,
 ) -> Iterator[Pin]:
-    """Yield the pins in a project's manifests or RenderConfig, except those of external objects.
+    """Yield the pinned versions in a project's manifests or RenderConfig, except in `.kagent/external/`.
 
     If a pin's text appears in several places, `rebuild` is used to find the one that sets the field.
     """
@@ -199,10 +199,10 @@ class _OccurrenceFinder:
     def _select_used(
         self, places: tuple[Occurrence, ...], document: Document, field: FieldPath
     ) -> list[Occurrence]:
-        """Return the places that a field takes its value from.
+        """Return those of `places` that actually supply the value of `field`.
 
-        Another workload or an overridden default may have the same text. To find out, append a different
-        marker to each place, build the project again, and see which marker appears in the field.
+        The same text may also appear in an unrelated object or an overridden default. So this appends a
+        different marker at each place, rebuilds the project, and checks which marker reaches the field.
         """
         if not places or self._rebuild is None:
             return list(places)

@@ -226,8 +226,8 @@ class _UpdateFinder:
     def _has_same_content(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
         """Return whether the skills of a Git pin are the same in another commit.
 
-        Without this check, a skill in the project's own repository would always look outdated, because each
-        upgrade adds a commit.
+        Otherwise a skill in the project's own repository would always look outdated, because committing an
+        upgrade moves the branch that the skill follows.
         """
         if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
             return False
@@ -282,7 +282,7 @@ def _resolve(resolver: PinResolver, origin: Origin) -> str | ArtifactError:
 
 
 def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | None:
-    """Read a RenderConfig that is invalid only because some of its images have no digest yet."""
+    """Read a RenderConfig whose only error is that some of its images have no digest yet."""
     edit = next(_build_edits(Update(root, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None)
     return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None
 

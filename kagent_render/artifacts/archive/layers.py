@@ -95,7 +95,7 @@ def _add_file(tree: FileTree, layer: FileLayer, meter: SizeMeter) -> None:
 
 @contextmanager
 def _attribute_errors_to(archive_name: str) -> Iterator[None]:
-    """Make an ArchiveError from the `with` block name the layer `archive_name` in its message.
+    """Add the layer's name, `archive_name`, to any ArchiveError that the `with` block raises.
 
     Size errors name the whole artifact instead, because the limits apply to all layers together.
     """
@@ -171,7 +171,7 @@ class Overlay:
 
 
 def is_whiteout(path: str) -> bool:
-    """Return whether `path` is a whiteout, which deletes an entry from a lower layer."""
+    """Return whether `path` is a whiteout: a `.wh.*` marker that deletes a path from an earlier layer."""
     return path.rpartition("/")[2].startswith(_WHITEOUT)
 
 

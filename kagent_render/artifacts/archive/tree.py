@@ -143,7 +143,7 @@ def is_git_directory(segment: str) -> bool:
 
 @value_class
 class Directory:
-    """A directory in an archive. `listed` is false if it is only implied by a path, as `a` is by `a/b`."""
+    """A directory in an archive. `listed` is false if it has no entry, and appears only in other paths."""
 
     listed: bool = False
 
@@ -255,7 +255,7 @@ class FileTree:
             self._children[path] = []
 
     def _walk(self) -> Iterator[tuple[str, str, TreeNode]]:
-        """Yield (path, resolved path, node) for every entry, descending into linked directories."""
+        """Yield (path, path with links resolved, node) for every entry, following links to directories."""
         pending: list[tuple[str, str, tuple[str, ...]]] = [("", "", ("",))]
         while pending:
             path, real, ancestors = pending.pop()

@@ -1,7 +1,7 @@
 """Send HTTP requests to one registry endpoint, with authentication and safe redirects.
 
-The `oras` library logs in to the registry, and the `requests` library follows redirects. Neither limits time
-or size, and both would use plain HTTP, so every request goes through `_GuardedAdapter`.
+The `oras` library logs in to the registry, and the `requests` library follows redirects. Neither library
+limits time or size, or refuses plain HTTP. `_GuardedAdapter` adds those checks to every request.
 """
 
 from __future__ import annotations
@@ -196,7 +196,7 @@ def read_body(
 
 
 class _GuardedAdapter(HTTPAdapter):
-    """Applies the rules for URLs, time and size to every request, and trusts the system CAs."""
+    """A `requests` adapter that rejects unsafe URLs, limits time and size, and trusts the system CAs."""
 
     def __init__(self, endpoint: Endpoint, timeouts: Timeouts) -> None:
         self._endpoint = endpoint
@@ -231,15 +231,15 @@ class _GuardedAdapter(HTTPAdapter):
         return super().proxy_manager_for(proxy, ssl_context=self._context, **settings)
 
     def cert_verify(self, *args: Any) -> None:
-        """Do nothing, so that `requests` adds no CAs. The TLS context still verifies the server."""
+        """Do nothing, so that `requests` does not add its own CA bundle. Certificates are still verified."""
 
 
 @functools.lru_cache(maxsize=8)
 def _tls_context(**environment: str) -> ssl.SSLContext:
     """Create a TLS context that trusts the system CAs and any CA files that environment variables name.
 
-    The context is cached by `environment`, which holds those variables. It must also hold the ones that only
-    OpenSSL reads, such as `SSL_CERT_FILE`, so that changing one creates a new context.
+    `environment` holds those variables and is the cache key for the result. Include the variables that only
+    OpenSSL reads, such as `SSL_CERT_FILE`, or a change to them would go unnoticed.
     """
     context = create_tls_context()
     paths = ssl.get_default_verify_paths()
@@ -258,7 +258,7 @@ def _tls_context(**environment: str) -> ssl.SSLContext:
 
 @contextmanager
 def translate_errors(host: str) -> Iterator[None]:
-    """Convert `requests` and `urllib3` errors to OciError. Their text is dropped, as it quotes URLs."""
+    """Convert `requests` and `urllib3` errors to OciError, omitting their text because it contains URLs."""
     try:
         yield
     except (TimeoutError, exceptions.Timeout, Urllib3Timeout):

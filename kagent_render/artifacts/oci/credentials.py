@@ -107,8 +107,8 @@ class Login:
 
     Attributes:
         is_token: `secret` is an identity token instead of a password.
-        is_scoped: False if the credentials come from a helper that returns them for any host. They are
-            then sent only to registries in KAGENT_TRUSTED_ORIGINS.
+        is_scoped: False if a credential helper returns these same credentials for every host. Such
+            credentials are sent only to registries in KAGENT_TRUSTED_ORIGINS.
     """
 
     username: str

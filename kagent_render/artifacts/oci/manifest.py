@@ -199,8 +199,8 @@ class _DocumentSchema(BaseModel):
 def parse_document(data: bytes) -> ImageManifest | ImageIndex:
     """Parse an OCI image manifest, or an index that lists one manifest per platform.
 
-    It must be clear from the document alone which of the two it is. Otherwise two clients could get different
-    images from the same digest (CVE-2021-41190).
+    A document that could be read as either a manifest or an index is rejected. Otherwise two clients could
+    get different images from the same digest (CVE-2021-41190).
 
     Raises:
         OciError: The document is malformed, unsupported or ambiguous.

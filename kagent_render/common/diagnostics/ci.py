@@ -21,7 +21,7 @@ MAX_MESSAGE_LENGTH: Final = 2_000
 _RANKS: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 MAX_GITHUB_ANNOTATIONS: Final = 10
-"""GitHub shows this many annotations per level and step, and silently drops the rest."""
+"""The most annotations of one severity that GitHub shows for a workflow step. It drops the rest."""
 
 _GITHUB_COMMANDS: Final = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "notice"}
 _MAX_TITLE_LENGTH: Final = 200
@@ -29,7 +29,7 @@ _MAX_TITLE_LENGTH: Final = 200
 _GITLAB_SEVERITIES: Final = {Severity.ERROR: "critical", Severity.WARNING: "minor", Severity.INFO: "info"}
 
 EXPLANATIONS_FILE: Final = "explanations.json"
-"""Generated from `docs/reference/reasons.md` by `python -m tests.docs.reason_examples`."""
+"""The documentation of each reason code. `python -m tests.docs.reason_examples` generates this file."""
 
 MAX_SARIF_RESULTS: Final = 25_000
 """GitHub rejects a SARIF run with more results than this."""

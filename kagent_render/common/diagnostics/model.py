@@ -134,7 +134,7 @@ class Diagnostic:
         return self.severity is Severity.ERROR
 
     def with_pair(self, pair: PairRef) -> Diagnostic:
-        """Return the diagnostic marked as found while compiling `pair`, unless it already names an agent."""
+        """Return the diagnostic attributed to the agent `pair`, unless it already names an agent."""
         return self if self.pair is not None else dataclasses.replace(self, pair=pair)
 
 
@@ -168,7 +168,7 @@ def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
 
 
 def _harness_key(diagnostic: Diagnostic) -> str | None:
-    """Return the Harness name if the diagnostic is about which features its runtime supports, or else None.
+    """Return the Harness's name if the diagnostic is about a runtime's supported features, or else None.
 
     `deduplicate` uses the name to keep one such diagnostic per Harness.
     """

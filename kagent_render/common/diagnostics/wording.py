@@ -9,7 +9,7 @@ from itertools import zip_longest
 from typing import Final
 
 _MAX_NAME_LENGTH: Final = 300
-"""Longer names are not compared, because the cost is quadratic in their length."""
+"""The longest name to make "did you mean" suggestions for. Comparing names takes quadratic time."""
 
 _NEIGHBOURS: Final = 20
 _SIZE_UNITS: Final = ("bytes", "KiB", "MiB", "GiB")
@@ -56,7 +56,7 @@ def suggest(
 
 
 def suggest_sorted_name(name: str, names: Sequence[str]) -> str | None:
-    """Return the name that `name` is probably a typo of, from a sorted list that may be very long.
+    """Return the entry of `names`, a long sorted list, that `name` is probably a typo of, or None.
 
     Only the alphabetical neighbours of `name` are compared, to keep the cost low.
     """

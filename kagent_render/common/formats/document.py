@@ -35,7 +35,7 @@ class BuildOrigin(ABC):
     """Locates the fields of an object that kustomize or Helm built. They may come from several files.
 
     Attributes:
-        entrypoint: The label of the entry point that built the object.
+        entrypoint: The display name of the kustomization, chart, or Flux or Argo CD object that built it.
         unresolved: The fields that contain a Flux variable with an unknown value, each with a message.
         hashed_secrets: The fields that name a generated Secret whose name includes a hash of its files.
     """
@@ -77,7 +77,7 @@ class Document:
 
     @property
     def entrypoint(self) -> str | None:
-        """The label of the entry point that built the object, or None if it was read as written."""
+        """The name of the kustomize or Helm build that produced the object, or None for a plain manifest."""
         return self.locator.entrypoint if isinstance(self.locator, BuildOrigin) else None
 
     def source_field(self, field: FieldPath) -> FieldPath:
@@ -167,9 +167,9 @@ def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> Sensiti
 
 @dataclass(frozen=True, eq=False, kw_only=True)
 class TranslatedDocument(Document):
-    """Wraps the manifest `original` so that code can name its fields as another API version does.
+    """Wraps the manifest `original`, so that code can refer to its fields by another API version's paths.
 
-    `translate` converts such a path to the one in the manifest, so diagnostics show what the user wrote.
+    `translate` maps each of those paths to the manifest's own, so diagnostics show what the user wrote.
     """
 
     original: Document

@@ -1,8 +1,8 @@
 """Deterministic JSON encoding, digests and strict JSON parsing.
 
 Digests use the canonical form defined by RFC 8785. The standard library's C encoder matches that form except
-for floats, very large integers and the order of keys outside the Basic Multilingual Plane. If its output
-might contain one of these, the value is encoded again by a slower Python implementation.
+for floats, very large integers and the order of keys outside the Basic Multilingual Plane. If a value might
+contain one of these exceptions, it is encoded again by a slower Python implementation.
 """
 
 from __future__ import annotations
@@ -176,8 +176,8 @@ def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
 class InvalidJsonError(RenderError):
     """The input is not strict JSON. Callers put the file name in front of the message.
 
-    If the JSON comes from an AgentPlugin's image, the message is recorded in a lock, so rewording it changes
-    rendered output.
+    For JSON from an AgentPlugin's image, the message is stored in the lock. Rewording a message therefore
+    changes rendered output.
     """
 
 

@@ -230,7 +230,7 @@ class Composer:
     def _count_alias_nodes(self, event: Any, size: int) -> None:
         """Count the `size` nodes that a YAML `*alias` expands to, and raise if there are too many.
 
-        The allowed proportion of aliased nodes is the same as in Go's yaml.v2, which Kubernetes uses.
+        The limit on the share of nodes that come from aliases matches Go's yaml.v2, which Kubernetes uses.
         """
         self._nodes += size
         self._aliased_nodes += size
@@ -285,10 +285,10 @@ class Composer:
 
 
 def text_with_lone_tags(text: str) -> str:
-    """Return the YAML source `text` if it may use `!` alone as a tag, as in `key: ! 123`, or else "".
+    """Return the YAML source `text` if it may have a lone `!` tag, as in `key: ! 123`, or else "".
 
-    The parser does not report that tag, so `scalar_value` must look for it in the source. Pass this
-    function's result to `scalar_value`, which then skips the search if the file cannot contain the tag.
+    The parser does not report that tag, so `scalar_value` searches this function's result for it. An empty
+    result skips the search.
     """
     return text if "!" in text and _LONE_TAG.search(text) else ""
 

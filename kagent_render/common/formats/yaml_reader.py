@@ -477,8 +477,8 @@ def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
     """Return the tree of source positions `node`, reduced to the fields that exist in `value`.
 
-    This runs after Secrets are stripped of their content. The tree is keyed by field name, so it would
-    otherwise keep the names of the stripped fields in memory.
+    Call this after removing a Secret's content, so that the names of the removed fields do not stay in
+    memory.
     """
     index, children = node
     if isinstance(children, dict) and isinstance(value, dict):

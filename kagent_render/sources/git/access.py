@@ -1,8 +1,9 @@
 """Decide which of the user's Git settings and credentials apply to a server.
 
 A manifest can name any server, and Git would send it whatever a credential helper, `~/.netrc` or
-`http.extraHeader` provides. So `git fetch` never reads the user's files. It gets only the settings that this
-module selects. As with `git clone`, the configuration of the current repository does not apply.
+`http.extraHeader` provides. To prevent that, `git fetch` runs without the user's configuration files. It gets
+only the settings that this module selects. As with `git clone`, the configuration of the current repository
+does not apply.
 """
 
 from __future__ import annotations
@@ -55,9 +56,8 @@ def read_user_settings() -> Settings:
 class Access:
     """The address, settings and credentials with which Git contacts one repository.
 
-    `chosen_by_user` means that the user gave `url`, so it does not come from a manifest. It can then be an
-    SSH address, and its server may receive credentials. The target of an `insteadOf` rule may receive them
-    too.
+    Set `chosen_by_user` if `url` comes from the user and not from a manifest. Such a URL may use SSH, and its
+    server may receive credentials. So may a server that the user's `insteadOf` rules redirect to.
 
     Raises:
         GitFetchError: A repository may not use this URL.
@@ -146,10 +146,10 @@ class Access:
 
 
 def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | None]:
-    """Apply the longest matching `insteadOf` rule. Return the new URL, the rule's origin and its login.
+    """Apply the longest matching `insteadOf` rule, and return the new URL and the rule's server and login.
 
-    The login is dropped if the rewritten URL has another host. Git itself would send the password for
-    `https://git.example` to `https://git.example.attacker.net`.
+    The login is dropped if the rewritten URL has another host. Otherwise a rule for `https://git.example`
+    could send its password to `https://git.example.attacker.net`, as Git itself would.
     """
     rules = [
         (prefix, key.removeprefix("url.").removesuffix(".insteadof"))
@@ -178,9 +178,9 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
 
 
 def _base_environment(inherited: tuple[str, ...]) -> dict[str, str]:
-    """Return the environment with prompts disabled, keeping only `GIT_*` variables with these prefixes.
+    """Return an environment without prompts, and without `GIT_*` variables except prefixes in `inherited`.
 
-    Git sets variables such as `GIT_DIR` for hooks. They name a repository whose settings can run programs.
+    In a hook, variables such as `GIT_DIR` select a repository whose settings could make Git run programs.
     """
     kept = {
         name: value

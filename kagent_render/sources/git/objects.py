@@ -12,10 +12,10 @@ from typing import Final, Protocol
 from kagent_render.sources.git.errors import ObjectError
 
 MAX_HISTORY_DEPTH: Final = 32
-"""Number of first-parent ancestors to search for an agent's last good revision."""
+"""How many earlier commits (first parents only) to search for an agent's last valid revision."""
 
 MAX_BLOB_BYTES: Final = 8 << 20
-"""Maximum file size. An `ate.dev/v1alpha1` ActorTemplate can contain 4 MiB of environment variables."""
+"""Maximum file size. It must allow for an ActorTemplate with 4 MiB of environment variables."""
 
 MAX_TREE_BYTES: Final = 8 << 20
 """Maximum size of one tree object."""

@@ -23,7 +23,7 @@ from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, expand_
 
 _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
 _MAX_UPDATES: Final = 50
-"""The clone is recreated after this many commits, because each fetch adds packs that slow down reading."""
+"""The number of fetched commits after which the clone is recreated. Each fetch makes reading slower."""
 
 
 class RemoteRepository(LocalRepository):
@@ -62,7 +62,7 @@ class RemoteRepository(LocalRepository):
             return super().tip()
 
     def ancestor(self, commit: str) -> Commit:
-        """Read an earlier commit by ID, fetching recent history on first use unless it is too large."""
+        """Read an earlier commit by ID. The first call fetches recent history, unless that is too large."""
         if not self._deepened:
             self._deepened = True
             with self._using_clone() as clone:
@@ -94,7 +94,7 @@ class RemoteRepository(LocalRepository):
 
     @contextmanager
     def _using_clone(self) -> Iterator[Clone]:
-        """Yield the clone, and abandon it if the block fails."""
+        """Yield the local clone. If the `with` block raises, discard the clone so that it is recreated."""
         clone, self._clone = self._clone, None
         if clone is None:
             raise RefError(f"{self.description} has not been read yet")
@@ -104,7 +104,7 @@ class RemoteRepository(LocalRepository):
 
 
 def _claim_path(directory: Path) -> tuple[Path, int]:
-    """Return a path in `directory` that no other server is using, and the descriptor that locks it."""
+    """Reserve a clone path in `directory` that no other process uses. Return it and its lock descriptor."""
     directory.mkdir(parents=True, exist_ok=True)
     for number in itertools.count():
         lock = os.open(directory / f"{number}.lock", os.O_RDWR | os.O_CREAT, 0o600)
