@@ -72,9 +72,7 @@ def check_leftover_agents(
     checkout = root.checkout
     skipped = {path.resolve() for path in reported}
     has_dependencies = any(it.ref.kind != "Agent" for it in converted)
-    effect = (
-        "; it cannot use the models and MCP servers that are converted to 1.0" if has_dependencies else ""
-    )
+    effect = ", which cannot use the models and MCP servers converted to 1.0" if has_dependencies else ""
     for path in checkout.files(""):
         name = checkout.to_project(path)
         if checkout.find_chart(path) is None or (root.directory / name).resolve() in skipped:

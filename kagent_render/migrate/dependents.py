@@ -211,7 +211,7 @@ class UnbuiltUsers:
         label = f"{user.path} ({user.deployer.document.ref.name})" if user.deployer else directory
         file = min(self._finder.reach(user) & self._edited)
         hint = (
-            f"adopt it with `kagent-render init {shlex.quote(os.path.relpath(path.parent))}`, "
+            f"make it a project with `kagent-render init {shlex.quote(os.path.relpath(path.parent))}`, "
             "or list it in `spec.entrypoints` if it is the same environment; "
             "to convert it by hand, exclude it in `spec.sources` or pass `--keep-going`"
         )

@@ -101,7 +101,7 @@ class Pinner:
             if key not in self._versions:
                 self._versions[key] = ask(self._resolver())
         except ArtifactError as error:
-            hint = error.hint or "kagent 1.0 needs a fixed version, so make the source reachable"
+            hint = error.hint or "make the source reachable, so that its digest or commit can be pinned"
             raise BlockedError(blocked(agent, field, error.message, hint)) from None
         return self._versions[key]
 

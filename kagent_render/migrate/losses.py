@@ -108,7 +108,7 @@ def _check_identity(agent: Document) -> Iterator[Diagnostic]:
             agent, ("metadata",), "it has no namespace", "set `spec.namespace` in `kagent-render.yaml`"
         )
     if is_external(agent):
-        message = "only this Agent's copy in `.kagent/external/` is converted, so nothing deploys it for 1.0"
+        message = "this Agent is only recorded in `.kagent/external/`, so its 1.0 version is not deployed"
         yield lossy(
             agent, ("kind",), message, "to keep the Agent, move the file to your manifests afterwards"
         )
@@ -140,7 +140,7 @@ def _check_type(agent: Document) -> Iterator[Diagnostic]:
         message = "kagent 1.0 cannot read a prompt from a Secret"
         yield blocked(agent, (*DECLARATIVE, "systemMessageFrom"), message, "move the prompt to a ConfigMap")
     elif not any(get_field(spec, "declarative", key) for key in ("systemMessage", "systemMessageFrom")):
-        hint = "set it; if this manifest only amends an Agent that a chart installs, remove the manifest"
+        hint = "set that field, or remove this manifest if it only patches an Agent from a Helm chart"
         yield blocked(agent, DECLARATIVE, "it has no `spec.declarative.systemMessage`", hint)
 
 
@@ -188,12 +188,12 @@ def _check_pod(agent: Document) -> Iterator[Diagnostic]:
             )
         elif re.search(r"\$\(\w+\)", variable.get("value") or ""):
             message = f"Kubernetes no longer expands `$(...)` in the variable `{variable.get('name')}`"
-            yield lossy(agent, (*field, index), message, "write out the full value")
+            yield lossy(agent, (*field, index), message, "replace `$(...)` with its value")
     field = ("spec", "sandbox", "network", "allowedDomains")
     if get_list(agent.value, *field):
         message = (
-            "widens access: `allowedDomains` applied to sandboxed commands, and its EgressPolicy applies to "
-            "the whole runtime"
+            "widens access: `allowedDomains` applied only to sandboxed commands, but the EgressPolicy "
+            "that replaces it applies to the whole runtime"
         )
         yield lossy(agent, field, message, "the policy allows only HTTPS, and its `*` matches one DNS label")
 

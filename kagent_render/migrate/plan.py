@@ -265,7 +265,7 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
             hint = "pass `--expand-charts` to replace the template with its converted output"
             found = blocked(document, (), "it comes from a Helm template", hint)
         elif source.file not in expandable:
-            message = "its Helm template is packaged or also defines other things"
+            message = "its Helm template is in a packaged chart, or also defines other objects"
             found = blocked(document, (), message, "move the object into a template file of its own")
         elif names := ", ".join(disabled[source.file]):
             message = f"expanding its Helm template would delete {names}, which the values do not enable"

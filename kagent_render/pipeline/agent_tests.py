@@ -34,7 +34,7 @@ _FORMAT_HINT: Final = "run `kagent-apply test --schema` to see the format"
 _STALE: Final = {
     "missing": "has no valid transcript",
     "stale": "has not run since it or its agent changed",
-    "other model": "last ran with another model than the agent's",
+    "other model": "last ran with a model other than the agent's",
 }
 
 

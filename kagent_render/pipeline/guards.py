@@ -103,7 +103,7 @@ def _escalate(
     if not missing:
         return diagnostics
     name = min(map(str, missing))
-    hint = f"correct it or, if you removed that agent on purpose, delete its directory from `{config.output}`"
+    hint = f"fix the path; if you meant to remove the agent, delete its directory from `{config.output}`"
     missing_paths = {it.source: dataclasses.replace(it, hint=hint) for it in sources.missing_paths}
     # Ignore the paths that were already missing when these agents last had manifests.
     commits = _read_recent_commits(root, config) if missing_paths else ()
@@ -115,7 +115,7 @@ def _escalate(
     unread |= {
         it: missing_paths[it.source] for it in diagnostics if it.source in missing_paths and not it.is_error
     }
-    reason = f"`{name}` has output but no manifest, and may be defined there"
+    reason = f"`{name}` has rendered output, but its manifest is missing and may be at that path"
     return [
         dataclasses.replace(error, severity=Severity.ERROR, message=f"{error.message}; {reason}")
         if (error := unread.get(it))

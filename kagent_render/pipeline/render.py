@@ -67,7 +67,7 @@ def plan_write(
     keep_going: bool,
     strict: bool,
 ) -> tuple[RootReport, list[RootRun]]:
-    """Decide which agents may be written, and return the report and the last result of `compare`.
+    """Decide which agents may be written. Return the report and the results of the last `compare` call.
 
     An agent counts as failed if its files must not be overwritten, for example because a newer release wrote
     its lock. The caller must not write the output if the report is `aborted`.

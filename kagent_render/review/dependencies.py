@@ -117,7 +117,7 @@ class Dependencies:
                 *old.list_used(earlier),
                 *(it for it in used if is_external(it) or new.is_deployed(it, agents, old)),
             ]
-            note = "nothing shows that this manifest is deployed with the agent"
+            note = "the review cannot confirm that this manifest is deployed with the agent"
             found += (
                 _widening(it, ChangeKind.ADDED, note)
                 for it in sorted({*map(_title, used)} - {*map(_title, known)})
@@ -169,7 +169,7 @@ class Dependencies:
     def _find_disguised(self, base: Builder, head: Builder) -> Iterator[Change]:
         """Report builds in which a patch or variable may turn some other object into a kagent object."""
         known = [it.value for entry in base.entrypoints for it in entry.documents if is_primary(it)]
-        note = "a patch or variable may turn an object into a kagent object; write that as a plain manifest"
+        note = "a patch or variable may create a kagent object; define the object in a plain manifest"
         resources = {path for it in self._head.all_candidates for path in it.plan.resources}
         for entry in head.entrypoints:
             written = {
@@ -461,7 +461,7 @@ def _compare(name: str, before: _Copies, after: _Copies) -> Change | None:
     lines = [f"-{shown}" for line, shown in old_lines.items() if line not in new_lines]
     lines += [f"+{shown}" for line, shown in new_lines.items() if line not in old_lines]
     kind = ChangeKind.CHANGED if before and after else ChangeKind.ADDED if after else ChangeKind.REMOVED
-    note = "the agent depends on this, and the effect of the change is unknown"
+    note = "the agent depends on this object or file, and the effect of the change is unknown"
     return replace(_widening(name, kind, note), patches=(Patch("", kind, tuple(lines)),) if lines else ())
 
 

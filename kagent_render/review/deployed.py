@@ -162,7 +162,7 @@ def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRu
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     """Report directories of rendered output that have no source manifests. kagent-apply would serve them."""
     for root in head.branch_roots():
-        note = "this file belongs on an output branch; here it makes kagent-apply serve unreviewed output"
+        note = "this file makes kagent-apply serve unreviewed output; keep it only on an output branch"
         change = widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 

@@ -58,7 +58,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     convert = after.root.checkout.to_repository
     for path in sorted(map(convert, _find_gaps(after.diagnostics) - _find_gaps(before.diagnostics))):
         yield _widening(
-            path, ChangeKind.CHANGED, "part of what this deploys is unknown; run kagent-render check"
+            path, ChangeKind.CHANGED, "this file cannot be fully built; run kagent-render check for details"
         )
     known = {it.message for it in before.diagnostics}
     for it in after.diagnostics:
@@ -166,7 +166,7 @@ class UncompiledOverlays:
             if own.covers(candidate) or manifests.isdisjoint(self._finder.reach(candidate)):
                 continue
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
-                note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
+                note = "this build changes agents but is in no project; list it in spec.entrypoints"
                 yield _widening(candidate.path, self._classify(candidate.path), note)
 
     def has_changed(self, path: str) -> bool:

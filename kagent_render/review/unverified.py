@@ -36,7 +36,7 @@ _PROMPT: Final = re.compile(rb"(?m)^( +)system(?:Message|Prompt): [|>][+-]?\n(?:
 _IMPORT: Final = re.compile(rb"""\bimport(?:str|bin)?\s*(?="([^"\\]*)"|'([^'\\]*)'|["'@|/#])""")
 """Matches every possible Jsonnet import. The path is captured only if it is a plain quoted string."""
 
-_CODE_NOTE: Final = "chart code can give another result in the cluster; check what it does to agents"
+_CODE_NOTE: Final = "the chart may render differently in the cluster; check how this edit affects agents"
 _DATA_NOTE: Final = "the effect on agents is unknown, because {}"
 
 

@@ -275,9 +275,8 @@ class Builder:
             title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
             for problem in read_markers(" ".join([it.ref.api_version, it.ref.kind, *it.value])):
                 message = f"an object in this build has an unknown kind, so it may be an agent: {problem}"
-                self._warn(
-                    Reason.VARIABLE_UNRESOLVED, position, message, "write its type without variables", "kind"
-                )
+                hint = "do not use variables in its `apiVersion`, `kind` or top-level keys"
+                self._warn(Reason.VARIABLE_UNRESOLVED, position, message, hint, "kind")
             if not is_primary(it):
                 for problem in sorted(variables.undefined.intersection(read_markers(repr(it.value)))):
                     message = (

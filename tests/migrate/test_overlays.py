@@ -186,7 +186,7 @@ def test_chart_is_expanded_only_on_request(tmp_path: Path) -> None:
     write(tmp_path / "chart", files)
     assert "helm: chart" in run("init", cwd=tmp_path).err
     assert "--expand-charts" in refuse(tmp_path, "--allow-lossy")
-    assert "also defines other things" in refuse(tmp_path, "--allow-lossy", "--expand-charts")
+    assert "also defines other objects" in refuse(tmp_path, "--allow-lossy", "--expand-charts")
     migrate(write(tmp_path, {"chart/templates/agent.yaml": template + MODEL}), "--expand-charts")
     assert "Hello clerk" in (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").read_text()
 
@@ -356,4 +356,4 @@ def test_agent_in_an_unlisted_chart_is_reported(tmp_path: Path) -> None:
     write(tmp_path, {"app/kagent-render.yaml": CONFIG, "app/agents.yaml": agent() + MODEL})
     output = migrate(tmp_path).err
     assert _left_to_update(output) == ["chart/templates/agent.yaml:3"]
-    assert "models and MCP servers that are converted" in output
+    assert "models and MCP servers converted" in output

@@ -178,7 +178,7 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
 
 
 def _base_environment(inherited: tuple[str, ...]) -> dict[str, str]:
-    """Return an environment without prompts, and without `GIT_*` variables except prefixes in `inherited`.
+    """Return an environment that disables prompts and drops `GIT_*` variables, except `inherited` prefixes.
 
     In a hook, variables such as `GIT_DIR` select a repository whose settings could make Git run programs.
     """
