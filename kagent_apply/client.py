@@ -33,7 +33,7 @@ _MAX_TOKEN_BYTES: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 64 << 20
 _PAGE_SIZE: Final = 100
 _TRUNCATED: Final = "truncated"
-"""A dummy `next_page_token` that shows that `limit` cut off a list merged from several namespaces."""
+"""A placeholder `next_page_token`. It tells the caller that `limit` truncated a multi-namespace list."""
 
 _RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
 """The gRPC statuses worth retrying. A server that is shutting down answers new requests with CANCELLED."""
@@ -175,7 +175,7 @@ class Client:
     def update(
         self, namespace: str, instance_id: str, *, dry_run: bool = False
     ) -> revisions_pb2.UpdateInstanceResponse:
-        """Move an instance to its agent's current revision, and return the digests before and after."""
+        """Move an instance to its agent's current revision, and return the old and new revision digests."""
         request = revisions_pb2.UpdateInstanceRequest(
             namespace=namespace, agent_instance_id=instance_id, dry_run=dry_run
         )
@@ -200,7 +200,7 @@ class Client:
         return self._list_namespaced(request, api.ListAgentInstancesResponse, "agent_instances", limit)
 
     def list_namespaces(self) -> list[str]:
-        """Return the namespaces that have instances or checkpoints and that the caller may list."""
+        """Return the namespaces that contain instances or checkpoints, if the caller may list them."""
         request = revisions_pb2.ListNamespacesRequest()
         return list(self._call(request, revisions_pb2.ListNamespacesResponse).namespaces)
 
@@ -344,7 +344,7 @@ class Client:
     def list_checkpoints(
         self, namespace: str = "", instance_id: str = "", *, limit: int = 0
     ) -> checkpoints_pb2.ListCheckpointsResponse:
-        """List the caller's checkpoints in all namespaces, in one, or of one instance in that namespace."""
+        """List the caller's checkpoints, optionally only those of one namespace or one instance."""
         request = checkpoints_pb2.ListCheckpointsRequest(namespace=namespace, agent_instance_id=instance_id)
         return self._list_namespaced(request, checkpoints_pb2.ListCheckpointsResponse, "checkpoints", limit)
 
@@ -403,7 +403,7 @@ class Client:
         return self._call(request, api.RevokeAgentInstanceShareResponse)
 
     def list_revisions(self, namespace: str = "", *, limit: int = 0) -> revisions_pb2.ListRevisionsResponse:
-        """List each agent with the revision that is committed to Git and the one that new instances get.
+        """List each agent with two revisions: the one committed to Git and the one that new instances use.
 
         Without `namespace`, the list covers every namespace that the caller may list.
         """
@@ -411,7 +411,7 @@ class Client:
         return self._list(request, revisions_pb2.ListRevisionsResponse, "pairs", limit)
 
     def list_templates_in_use(self, namespace: str) -> list[str]:
-        """Return the names of the ActorTemplates that anyone's instances and checkpoints use."""
+        """Return the names of the ActorTemplates that are used by any user's instances or checkpoints."""
         request = revisions_pb2.ListActorTemplatesInUseRequest(namespace=namespace)
         return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
 

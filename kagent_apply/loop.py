@@ -1,4 +1,4 @@
-"""The background thread whose asyncio event loop runs the gRPC and HTTP servers and the gateway.
+"""The background thread whose asyncio event loop runs the gRPC and HTTP servers and the calls to agents.
 
 All servers in a process share one loop, because `grpc.aio` has a single completion queue per process and
 logs errors when several loops poll it.
@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 _MAX_THREADS: Final = 32
-"""The thread pool size for `asyncio.to_thread`. The threads mostly wait for I/O, so few CPUs are needed."""
+"""The thread pool size for `asyncio.to_thread`. It may exceed the CPU count, as the threads wait for I/O."""
 
 _START_LOCK: Final = threading.Lock()
 

@@ -27,7 +27,7 @@ _NO: Final = ("deny", "no", "n")
 def show_call(call: ToolCall) -> None:
     """Print a tool call with all of its arguments.
 
-    Runs of spaces are escaped as in JSON, so that padding cannot imitate a new line or push text out of view.
+    Long runs of spaces are escaped, so that an argument cannot use them to fake a new line or hide text.
     """
     server = f" on {call.server}" if call.server else ""
     caller = f" (called by {call.agent})" if call.agent else ""
@@ -75,8 +75,8 @@ def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
 def is_late_answer(text: str, list_tasks: Callable[[], Sequence[Task]]) -> bool:
     """Return whether a message that is sent while no task is waiting was meant to answer a tool call.
 
-    An ordinary message such as "deny 20240131 and tell the customer" looks like `deny ID REASON`. That form
-    therefore counts only if the ID belongs to a call that was answered in one of the conversation's tasks.
+    An ordinary message such as "deny 20240131 and tell the customer" looks like `deny ID REASON`. Such text
+    counts as an answer only if the ID is that of an earlier tool call in this conversation.
     """
     if _ANSWER_BY_ID.fullmatch(text):
         return True
@@ -88,12 +88,12 @@ def is_late_answer(text: str, list_tasks: Callable[[], Sequence[Task]]) -> bool:
 
 
 def approval_text(calls: Sequence[ToolCall]) -> str:
-    """Return the message that approves exactly these calls."""
+    """Return the text, `approve ID...`, that a user sends to approve exactly these tool calls."""
     return printable(" ".join(["approve", *(call.id for call in calls)]))
 
 
 def _name(call: ToolCall) -> str:
-    """Name a tool call in the approval prompt, because long arguments can scroll its name off the screen."""
+    """Return a tool call's name to repeat in the prompt, in case long arguments scrolled it out of view."""
     size = len(str(call))
     return f"{call.name[:64]} ({size:,} characters above)" if size > 500 else call.name[:64]
 

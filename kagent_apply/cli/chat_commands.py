@@ -37,7 +37,7 @@ _USAGE: Final = {
 def is_command(line: str) -> bool:
     """Return whether a non-blank line is a command, even a misspelled one.
 
-    A path, or text that starts with a space, is a normal message.
+    A file path such as `/etc/hosts`, or text that starts with a space, is a normal message.
     """
     word = re.match(r"/[A-Za-z]+(?:-tests?)?(?!\S)", line)
     return word is not None and (word[0] in _USAGE or not Path(word[0]).exists())

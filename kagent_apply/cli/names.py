@@ -20,7 +20,7 @@ _UUID_GROUPS: Final = [8, 4, 4, 4, 12]
 
 
 def choose_agent(name: str, pairs: Sequence[str]) -> str:
-    """Return the one `namespace/harness/template` in `pairs` that a full or short agent name matches.
+    """Return the `namespace/harness/template` in `pairs` that matches the full or short agent name `name`.
 
     An empty `name` matches every agent. Raises `ConfigError` unless there is exactly one match.
     """
@@ -90,7 +90,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
 
 
 def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
-    """Do the same as `resolve_instance`, but also accept a deleted instance that still has checkpoints."""
+    """Return the namespace and full ID of an instance, which may be a deleted one that has checkpoints."""
     saved = {(it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints}
     return _match_one(name, saved, "instances") or resolve_instance(client, namespace, name)
 
@@ -134,7 +134,7 @@ def resolve_namespace(client: Client, namespace: str) -> str:
 def matches_id(short: str, full: str) -> bool:
     """Return whether `short` has at least four characters and is a prefix or suffix of the ID `full`.
 
-    Suffixes are accepted because IDs start with a timestamp, so many IDs share a prefix.
+    IDs start with a timestamp, so a suffix is more likely than a prefix to be unique.
     """
     return len(short) >= _MIN_SHORT_ID and (full.startswith(short.lower()) or full.endswith(short.lower()))
 

@@ -133,7 +133,7 @@ def detect_screen(color: str) -> Screen:
 
 
 def client_command(name: str) -> Callable[[Callable[..., None]], click.Command]:
-    """Make a command that has the connection and output options, and receives a `ClientContext` first."""
+    """Return a decorator for a CLI command that calls the server. Its first argument is a `ClientContext`."""
 
     def decorate(function: Callable[..., None]) -> click.Command:
         @functools.wraps(function)

@@ -164,7 +164,7 @@ def format_checkpoint(checkpoint: Checkpoint, now: datetime, screen: Screen) -> 
 
 
 def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, screen: Screen) -> str:
-    """Format a table of shares."""
+    """Format a table of shares, which give other users access to a conversation."""
     rows = [
         [
             Cell(share.id),
@@ -279,7 +279,7 @@ class Screen:
 def format_table(
     headers: Sequence[str], rows: Sequence[Sequence[Cell]], screen: Screen, optional: Sequence[str] = ()
 ) -> str:
-    """Format aligned columns, dropping the `optional` ones in order until the table fits.
+    """Format an aligned table. If it is too wide, drop the `optional` columns one by one until it fits.
 
     Unlike `rich.table`, this never wraps or truncates a cell, so IDs can always be copied.
     """

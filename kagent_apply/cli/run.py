@@ -234,7 +234,7 @@ def command(
 
 @dataclass(slots=True)
 class Development:
-    """Gives the chat's commands access to the working tree. Methods take the ID of an instance."""
+    """Implements the chat commands that need the working tree, such as `/reload`."""
 
     workspace: Workspace
     pair: str

@@ -54,7 +54,7 @@ class Terminal:
     screen: Screen
     output: str = "text"
     send_command: str = ""
-    """The command that hints suggest for sending another message, if it is not `kagent-apply send ID`."""
+    """The command to suggest in hints for sending another message. The default is `kagent-apply send ID`."""
     on_switch: Callable[[str], None] | None = None
     """Called with an instance's ID when `/fork` or `/switch` moves the chat to that instance."""
     development: Development | None = None
@@ -72,8 +72,8 @@ class Terminal:
 
         Returns:
             False if a piped message failed or was left waiting for input. The remaining lines are still sent
-            after a failed message. They are not sent after a failed command such as `/fork`, because they
-            could reach the wrong instance.
+            after a failed message. After a failed command such as `/fork`, the chat stops, because later
+            lines were meant for another instance.
         """
         interactive, succeeded = sys.stdin.isatty(), True
         task, commands = (
@@ -178,7 +178,7 @@ class Terminal:
         return task
 
     def _show_reply(self, view: View, task: a2a_pb2.Task, shown: str) -> str:
-        """Print the part of the reply that follows `shown`, and return the whole reply."""
+        """Print what is new in the reply, given the already printed text `shown`. Return the whole reply."""
         reply = reply_text(task)
         if self.output == "text" and reply != shown:
             text = sanitize(reply.removeprefix(shown))

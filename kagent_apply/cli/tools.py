@@ -1,4 +1,4 @@
-"""The `tools` commands, which compare MCP servers with their pins and write the pins."""
+"""The `tools` commands, which save MCP servers' tool definitions in Git (pins) and check them for drift."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def _select(
     mcp: McpOptions,
     by_default: Callable[[ToolServer], bool],
 ) -> list[ToolServer]:
-    """Return the servers that the arguments name, or else those that `by_default` accepts."""
+    """Return the MCP servers in `names` or, if `names` is empty, those for which `by_default` is true."""
     plan = project.preview(kagent_render.Options(offline=True))
     if plan.servers:
         check_names([*names, *mcp.replacements], plan.servers)

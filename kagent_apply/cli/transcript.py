@@ -1,4 +1,4 @@
-"""The `transcript` and `logs` commands, which also read conversations whose server is not running."""
+"""The `transcript` and `logs` commands. Both can read local conversations without a running server."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def _find_local(name: str, directories: list[Path]) -> tuple[Path, str] | None:
 
 
 def _read_turns(directory: Path, instance_id: str) -> list[dict[str, Any]]:
-    """Read a conversation from a copy of its store, which a running server may have locked."""
+    """Read a conversation from a copy of its SQLite file, because a running server may lock the original."""
     from kagent_apply.conversations.transcript import describe_turn
     from kagent_apply.store.sql import open_store
     from kagent_apply.store.tasks import TaskStore

@@ -1,4 +1,4 @@
-"""The `update` command, and the comparison of instances with the revisions that the server offers."""
+"""The `update` command, and the check for instances that do not run their agent's current revision."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 def find_outdated(client: Client, namespace: str, instances: Iterable[AgentInstance]) -> dict[str, str]:
     """Find the instances that are not on the current revision, and map each ID to `outdated` or `removed`.
 
-    No agent counts as removed while the server cannot read the Git ref or the cluster.
+    `removed` means that the agent is gone. It is not reported while the server cannot read Git or the
+    cluster.
     """
     try:
         listed = client.list_revisions(namespace)

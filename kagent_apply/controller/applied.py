@@ -1,6 +1,6 @@
 """Read and verify the PreparedRevisions that Argo CD or Flux applied to the cluster.
 
-The objects are turned back into the files that kagent-render wrote, and checked like files in a commit.
+Each object is converted back to the file that kagent-render wrote, and verified as if it came from Git.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ _TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1
 _APPLY_HINT: Final = "apply the rendered output again, without patches"
 
 Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
-"""ActorTemplate objects from the cluster, of both supported kinds, by namespace and name."""
+"""The ActorTemplate objects in the cluster, by resource type and then by namespace and name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The first status condition that a revision fails. `is_final` means that waiting will not help."""
+    """The status condition that keeps a revision from being ready. If `is_final`, waiting will not help."""
 
     condition: Condition
     reason: str
@@ -60,11 +60,11 @@ class AppliedRevision:
     lock: Lock | None
     result: VerifiedRevision | Failure
     inputs: str = ""
-    """Identifies the versions of the objects that `result` was computed from."""
+    """The versions of the verified Kubernetes objects. While they are unchanged, `result` is reused."""
 
     @property
     def agent(self) -> AgentName | None:
-        """The agent that the object names, even if its lock is invalid, or None if it names none."""
+        """The agent named in this PreparedRevision, if any. It is available even if the lock is invalid."""
         namespace, name = object_key(self.value)
         match self.value["spec"]:
             case {"harness": {"name": str(harness)}} if name.endswith(f"-{harness}"):
@@ -74,7 +74,7 @@ class AppliedRevision:
 
 @dataclass(frozen=True, slots=True)
 class AppliedState:
-    """What one poll found in the cluster. `version` changes whenever a revision may need verifying again."""
+    """The objects that one poll found in the cluster. `version` changes if any must be verified again."""
 
     version: str = "unread"
     revisions: Sequence[AppliedRevision] = ()
@@ -82,7 +82,7 @@ class AppliedState:
 
 
 class ClusterSource:
-    """The `RevisionSource` of `serve --cluster`. `state` is the result of the last successful poll."""
+    """Reads revisions from the cluster for `serve --cluster`. `state` is from the last successful poll."""
 
     name = "the cluster"
     root: str | None = None
@@ -93,7 +93,7 @@ class ClusterSource:
         self.state = AppliedState()
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the agents in the cluster, or `before` itself if no object has changed. Raises RefError."""
+        """Return the agents in the cluster, or the previous result `before` if unchanged. Raises RefError."""
         try:
             # List the revisions first, so that no verdict rests on templates that are older than its object.
             values = self._list(REVISIONS)
@@ -134,7 +134,7 @@ class ClusterSource:
         return all(status.get("phase") == "Ready" for status in statuses)
 
     def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:
-        """Return a revision's ActorTemplate objects, if the target keeps them in Kubernetes."""
+        """Return a revision's ActorTemplate objects, if its Substrate version stores them in Kubernetes."""
         live = self.state.templates.get(ACTOR_TEMPLATES, {})
         members = revision.members if revision.target == ate_v1alpha1.TARGET else ()
         return [live.get((revision.agent.namespace, member.actor_template)) for member in members]
@@ -146,7 +146,7 @@ class ClusterSource:
         return {object_key(it): it for it in values or () if "deletionTimestamp" not in it["metadata"]}
 
     def _verify(self, value: Object, templates: Templates, known: AppliedRevision | None) -> AppliedRevision:
-        """Verify an object, reusing the last poll's result if neither it nor its templates have changed."""
+        """Verify a PreparedRevision. Reuse the last result if it and its ActorTemplates are unchanged."""
         spec_version = f"{value['metadata']['uid']} {value['metadata']['generation']}"
         lock = known.lock if known and known.inputs.startswith(f"{spec_version} ") else None
         try:
@@ -189,9 +189,9 @@ def _parse_lock(value: Object) -> Lock:
 
 
 def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> bytes:
-    """Turn an ActorTemplate's object back into a file.
+    """Rebuild the manifest file that kagent-render wrote from an ActorTemplate object in the cluster.
 
-    Its metadata is replaced, because the API server and GitOps tools add to it. Its spec is kept.
+    The spec is kept. The metadata is regenerated, because the API server and GitOps tools add fields.
     """
     target = get_substrate_target(lock.target)
     identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path

@@ -93,7 +93,7 @@ class Kubernetes:
         _call("delete", resource, delete, body=client.V1DeleteOptions(preconditions=conditions))
 
     def may(self, verb: str, resource: Resource, subresource: str = "") -> bool:
-        """Return whether RBAC allows an action in every namespace of this client. Nothing is stored."""
+        """Return whether RBAC allows an action in every namespace of this client."""
         action = {
             "verb": verb,
             "group": resource.group,

@@ -1,8 +1,8 @@
 """Garbage collection of unused ActorTemplates.
 
 An ActorTemplate that kagent-render generated is deleted once it has been unused for a grace period. It is in
-use if an applied revision names it, an instance or checkpoint needs it, or a replica may create instances
-from it. If any of that cannot be determined, for example because the store is down, nothing is deleted.
+use if a PreparedRevision in the cluster names it, an instance or checkpoint needs it, or a replica may create
+instances from it. If usage is unknown, for example because the database is down, nothing is deleted.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class SubstrateTemplates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Template:
-    """An ActorTemplate that this service may delete. `uid` is empty if Substrate stores it."""
+    """An ActorTemplate that this service may delete. `uid` is empty if it is not a Kubernetes object."""
 
     namespace: str
     name: str
@@ -55,13 +55,13 @@ class _Template:
 class GarbageCollector:
     """Deletes unused ActorTemplates from Kubernetes and Substrate.
 
-    It remembers every agent that it has seen since startup, so it also cleans up after removed agents.
+    The collector remembers every agent seen since startup, so it also deletes removed agents' ActorTemplates.
 
     Args:
         api: The cluster.
         substrate: The ActorTemplates of Substrate 1.0, if the server uses that version.
         in_use: Returns the names of the ActorTemplates that instances and checkpoints need, by namespace.
-        on_event: Receives each deletion and pause.
+        on_event: Called when an ActorTemplate is deleted or garbage collection pauses.
         grace: Seconds for which an ActorTemplate must be unused before it is deleted.
         exclusive_namespaces: Namespaces in which the ActorTemplates of unknown agents are deleted too.
     """
@@ -118,7 +118,7 @@ class GarbageCollector:
             self.pause(error.message)
 
     def pause(self, reason: str) -> None:
-        """Restart the grace period of every unused ActorTemplate, and report a new reason as an event."""
+        """Restart the grace period of every unused ActorTemplate. Emit an event if `reason` has changed."""
         self._unused_since = {}
         if reason != self._pause_reason:
             self._pause_reason = reason
@@ -160,9 +160,9 @@ class GarbageCollector:
 
 
 def find_owner(value: Object) -> AgentName | None:
-    """Return the agent that an ActorTemplate belongs to, if kagent-render made it and disabled its pruning.
+    """Return the agent that an ActorTemplate belongs to, or None if this server must not delete the object.
 
-    Return None for any other object. See docs/design/decisions.md.
+    The object must come from kagent-render, with GitOps pruning disabled. See docs/design/decisions.md.
     """
     namespace, name = object_key(value)
     labels, annotations = (value["metadata"].get(block, {}) for block in ("labels", "annotations"))

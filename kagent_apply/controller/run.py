@@ -28,14 +28,13 @@ from kagent_render.common.diagnostics.reasons import Condition
 _BUGS = FailureLog("unexpected error in reconciliation")
 
 _PAUSE_SECONDS: Final = 0.2
-"""The minimum time between passes, so that a burst of events causes only one."""
+"""The minimum time between reconciliations, so that a burst of events triggers only one."""
 
 
 class Controller:
-    """Serves the applied revisions through `index`, and reports the result to the cluster.
+    """Makes the cluster's PreparedRevisions available for new instances, and writes their status.
 
-    The index polls on its own thread. Each event from the index makes this controller's thread reconcile
-    once.
+    `index` polls the cluster on its own thread. Each event that it emits triggers a reconciliation.
 
     Raises:
         KubernetesError: The cluster's credentials cannot be loaded.
@@ -81,7 +80,7 @@ class Controller:
             self._thread.start()
 
     def close(self, seconds: float) -> bool:
-        """Stop the controller's thread. Return False if it still waits for a request after `seconds`."""
+        """Stop the controller's thread. Return False if a request still blocks the thread after `seconds`."""
         self._stopping.set()
         self._wake.set()
         if self._thread.is_alive():

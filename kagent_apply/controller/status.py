@@ -1,8 +1,8 @@
 """Write the status of PreparedRevisions, and the capabilities of Harnesses.
 
-Replicas need no leader. A replica writes a problem to the status only once, when the problem first appears.
-Any replica that can serve a revision marks the revision as ready. Replicas that disagree therefore cannot
-overwrite each other in a loop.
+There is no leader election. A replica writes a problem to the status only once, when the problem first
+appears. Any replica that can serve a revision marks the revision as ready. Replicas that disagree therefore
+cannot overwrite each other in a loop.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class StatusWriter:
         self._reported: dict[str, object] = {}
 
     def write_revision(self, applied: AppliedRevision, failure: Failure | None, serving: str) -> None:
-        """Report whether new instances use a revision. `serving` is the digest that they use, or empty."""
+        """Write a PreparedRevision's status. `serving` is the digest that new instances use, or empty."""
         value = applied.value
         uid, generation = value["metadata"]["uid"], value["metadata"]["generation"]
         present = value.get("status") or {}
@@ -116,7 +116,7 @@ class StatusWriter:
                 self._patch(HARNESSES, harness, {"capabilities": capabilities})
 
     def keep_only(self, revisions: Sequence[AppliedRevision]) -> None:
-        """Forget the objects that no longer exist."""
+        """Forget what was last reported for each PreparedRevision that is not in `revisions`."""
         for uid in self._reported.keys() - {it.value["metadata"]["uid"] for it in revisions}:
             del self._reported[uid]
 

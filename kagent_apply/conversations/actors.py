@@ -67,8 +67,8 @@ class Actors:
     only DriverUnavailableError is worth retrying.
 
     `timeout` is the number of seconds allowed for starting or suspending one actor. If `whole_instances` is
-    true, waking the top agent also wakes its Dedicated sub-agents. Otherwise top agents could occupy all
-    of Substrate's workers while they wait for sub-agents that cannot get one.
+    true, waking the top agent also wakes its Dedicated sub-agents. This prevents a deadlock in which top
+    agents occupy all of Substrate's workers while their sub-agents wait for a free one.
     """
 
     def __init__(
@@ -200,9 +200,9 @@ class Actors:
 
 
 def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor]:
-    """Return the actors of an instance's Dedicated sub-agents by sub-agent path, each before its parent.
+    """Return the actors of an instance's Dedicated sub-agents, keyed by path, with children before parents.
 
-    Missing and crashed actors are left out. The next call to such a sub-agent reports or restarts it.
+    Missing and crashed actors are left out. The next call to such a sub-agent fails or restarts it.
     """
     actors = {}
     for member in reversed(instance.members[1:]):

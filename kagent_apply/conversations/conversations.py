@@ -46,7 +46,7 @@ from kagent_runtime.protocol import (
 __all__ = ["LOST_KEY", "Conversations", "MemberTask"]
 
 LOST_KEY: Final = "kagent.dev/lost"
-"""Set in a task's metadata if a crash removed the turn from the agent's memory."""
+"""The task metadata key that is set if a crash made the agent forget this turn."""
 
 _TASK_ID: Final = re.compile("[-0-9a-f]{36}")
 _DEFAULT_PAGE_SIZE: Final = 50
@@ -77,11 +77,11 @@ class Conversations:
         self._scheduler = Scheduler(self._log, actors, self._limits)
 
     async def start(self) -> None:
-        """Start running tasks, including those left open by other replicas."""
+        """Start the background work that runs tasks, including unfinished tasks from other replicas."""
         self._scheduler.start()
 
     async def close(self) -> None:
-        """End all clients' event streams, and release this replica's open tasks for another to take over."""
+        """End all clients' event streams, and let other replicas take over this replica's running tasks."""
         await self._scheduler.close()
 
     async def send(
@@ -102,7 +102,8 @@ class Conversations:
         When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
         then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
 
-        If `refusal` is given, it is raised instead of starting a new task.
+        If the exception `refusal` is given, a new message raises it, but a repeated one still returns its
+        task.
         """
         _validate_message(instance, message)
         if message.task_id:
@@ -156,8 +157,8 @@ class Conversations:
     ) -> AsyncGenerator[StreamResponse, None]:
         """Yield a task's events, starting with number `after + 1`, until it ends or pauses for input.
 
-        If `after` is None, start with the Task in its current state. If that Task is already paused, wait
-        for it to continue. Do not modify the events, because other subscribers receive the same objects.
+        If `after` is None, start with the Task in its current state. If it is already paused, wait for it to
+        resume. Do not modify the events, because other subscribers receive the same objects.
         """
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:
@@ -196,11 +197,11 @@ class Conversations:
         return await asyncio.to_thread(lambda: self._build(instance, self._find(instance, path, task_id)))
 
     async def describe(self, instance: Instance, task_id: str) -> dict[str, Any]:
-        """Return a task of the top agent as a turn of a transcript."""
+        """Return the transcript of one of the top agent's tasks, including its tool calls."""
         return await asyncio.to_thread(lambda: describe_turn(self._tasks, self._find(instance, "", task_id)))
 
     async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
-        """Stop an open task and return its final state, which is COMPLETED if the agent finished first."""
+        """Cancel an unfinished task and return it. Its state is COMPLETED if the agent finished first."""
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if stored.result is not None:
             raise errors.task_finished()
@@ -240,7 +241,7 @@ class Conversations:
         return await asyncio.to_thread(read)
 
     async def resolve_token(self, token: str) -> MemberTask | None:
-        """Return the open task that an actor's bearer token was issued for, or None if it is invalid."""
+        """Return the running task that an actor's bearer token belongs to, or None for an invalid token."""
         digest = share_digest(token)
         return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
 
@@ -342,7 +343,7 @@ def _validate_message(instance: Instance, message: Message) -> None:
 
 
 def _was_sent(answer: Message, task: Task) -> bool:
-    """Return whether a task has already accepted `answer`. Raise an error if another message has its ID."""
+    """Return whether a task already received `answer`. Raise if a different message used the same ID."""
     for earlier in task.history:
         if earlier.message_id == answer.message_id:
             if (earlier.parts, earlier.metadata) != (answer.parts, answer.metadata):
@@ -373,14 +374,14 @@ def _first_event(instance: Instance, message: Message) -> StreamResponse:
 
 
 def _in_context(event: StreamResponse, context_id: str) -> StreamResponse:
-    """Return a copy of an event with another context ID."""
+    """Return a copy of an A2A event in which every context (conversation) ID is `context_id`."""
     copied = copy.deepcopy(event)
     _set_context_id(copied, context_id)
     return copied
 
 
 def _set_context_id(message: ProtobufMessage, context_id: str) -> None:
-    """Replace every context ID in an A2A message, so that a fork presents inherited tasks as its own."""
+    """Replace every context ID in an A2A message, so that a fork's inherited tasks carry the fork's ID."""
     for field, value in message.ListFields():
         if field.name == "context_id":
             setattr(message, field.name, context_id)

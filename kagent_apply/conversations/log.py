@@ -23,7 +23,7 @@ from kagent_runtime.protocol import NUMBER_KEY, apply_event, is_final
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8
-"""How many of a task's earlier events stay in memory for clients when new events are stored."""
+"""How many of a task's older events are kept in memory, so that slower clients need not query the store."""
 _MAX_BATCH_TASKS: Final = 10_000
 """The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
 
@@ -156,8 +156,8 @@ class EventLog:
     async def acquire(self) -> Sequence[int]:
         """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
 
-        Wait for any write of events to finish first. The write locks its tasks' rows, and the lease query
-        skips locked rows, so those leases would not be renewed.
+        Wait for any write of events to finish first. The lease query skips locked rows, so it would fail to
+        renew the lease of a task whose events are being written.
         """
         async with self._writing:
             return await asyncio.to_thread(self.tasks.acquire, self.lease)
@@ -214,7 +214,7 @@ class EventLog:
             feed.fail(errors.server_stopping)
 
     async def _write(self, keys: Sequence[int], write: Callable[[], T]) -> T:
-        """Write to the store. If the disk is full, tell the affected tasks' clients to stop waiting."""
+        """Run a database write. If the disk is full, send an error to the clients of the tasks in `keys`."""
         try:
             return await asyncio.to_thread(write)
         except StoreFullError as error:

@@ -1,7 +1,7 @@
 """Deliver a task's message to its actor, and store the reply text and status events that come back.
 
-This work can be interrupted at any point. The replica that next holds the task's lease continues after the
-last stored event.
+This work can be interrupted at any point. The replica that takes over the task continues after the last
+stored event.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class TaskLimits:
 
 @dataclass(frozen=True, slots=True)
 class OpenTask:
-    """An unfinished task, with the events that were stored before this replica began to run it."""
+    """An unfinished task and the events already stored for it when this replica started or took it over."""
 
     instance: Instance
     stored: StoredTask
@@ -121,7 +121,7 @@ class TaskReader:
     """Sends a task's message to the actor and stores the events that come back.
 
     It runs in the background until the task ends or pauses for input, or this replica loses the task's lease.
-    `finishing` is true once only the last event remains to be stored.
+    `finishing` becomes true when the task's final event is the only one left to store.
     """
 
     def __init__(self, task: OpenTask, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
@@ -149,7 +149,7 @@ class TaskReader:
         self._appender = Appender(task.stored.key, len(task.events), self.running.cancel)
 
     def stop(self, reason: Stop) -> None:
-        """Ask the actor to cancel the task. End the task after `stop_timeout` even without an answer."""
+        """Ask the actor to cancel the task. If there is no reply in `stop_timeout`, end the task anyway."""
         if self._stop is None:
             self._stop, self._stop_by = reason, time.monotonic() + self._limits.stop_timeout
             self._stopping.set()
@@ -268,7 +268,7 @@ class TaskReader:
     async def _issue_token(self) -> str:
         """Return the actor's token for calling Dedicated sub-agents, creating it on first use.
 
-        A task has only one valid token, so this revokes any earlier one, such as that of a replica that died.
+        A task has one valid token, so a new token revokes any that a previous replica issued.
         """
         if not self._token:
             token = new_share_token(secrets.token_bytes)
@@ -313,7 +313,7 @@ class TaskReader:
         return None
 
     def _normalize(self, event: StreamResponse) -> int | None:
-        """Overwrite an event's IDs, history and timestamp, so that an actor cannot forge them.
+        """Overwrite the IDs, history and timestamp in an actor's event, so that the actor cannot forge them.
 
         Return the task's new state, or None if the event only carries reply content.
         """
@@ -367,7 +367,7 @@ class TaskReader:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)
 
     def _stopped(self, last: StreamResponse | None = None) -> StreamResponse:
-        """Build the event that ends a stopped task, with the token usage in the actor's `last` event."""
+        """Build the final event of a task that was told to stop. Copy token usage from the event `last`."""
         state, detail = _STOP_OUTCOMES[self._stop or Stop.DEADLINE]
         event = protocol.status_event(self._task.id, self._instance.id, state, detail)
         if last is not None:

@@ -35,7 +35,7 @@ _LOGGER: Final = logging.getLogger(__name__)
 INVOKE_SECONDS: Final = 3_540.0
 """The time limit for a Dedicated sub-agent's task.
 
-It is just under the parent's one-hour tool timeout, so that the parent's model is told why the call failed.
+It expires just before the parent's one-hour tool timeout, so the parent's model gets a specific error.
 """
 
 _PREFIX: Final = "/mcp/"
@@ -93,7 +93,7 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
 
 
 def _parent_member(instance: Instance, path: str) -> str | None:
-    """Return the path of the agent whose sandbox calls the Dedicated sub-agent at `path`.
+    """Return the path of the agent whose sandbox is the caller of the Dedicated sub-agent at `path`.
 
     For `reviewer/critic`, this is `reviewer` if the reviewer is Dedicated, and "" (the top agent) if it is
     Shared. Return None if `path` is empty or is unknown.

@@ -1,4 +1,4 @@
-"""Describe a task as a turn of a transcript, with every call that its agents made.
+"""Convert a task to one turn of a transcript, including every tool call and sub-agent call.
 
 See docs/guides/conversations.md for the keys.
 """
@@ -21,7 +21,7 @@ Json = dict[str, Any]
 
 
 def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
-    """Build a turn from a task's stored events. A call to a Dedicated agent contains that agent's turn."""
+    """Build a transcript turn from a task's events. Each Dedicated sub-agent's turn is nested in its call."""
     task, calls, asked = a2a_pb2.Task(), list[Json](), list[tuple[approvals.ToolCall, Json]]()
     running: dict[str, Json] = {}
     for event in map(a2a_pb2.StreamResponse.FromString, tasks.events(stored.key)):
@@ -79,7 +79,7 @@ def _record_decisions(answer: a2a_pb2.Message, asked: Sequence[tuple[approvals.T
 
 
 def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
-    """Record that a call started, and return its entry. An approved call reuses its existing entry."""
+    """Add a started tool call to `calls`, unless its approval request already did. Return its entry."""
     arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
     if activity.kind == "tool":
         arguments = activity.detail
@@ -95,7 +95,7 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
 
 
 def _attach_child(turn: Json, path: str, calls: Sequence[Json]) -> None:
-    """Nest a Dedicated sub-agent's turn under the first call that sent this task to the agent at `path`."""
+    """Attach a Dedicated sub-agent's turn to the parent's first call that sent it the same task text."""
     name = path.rpartition("/")[2].replace("-", "_")
     for call in calls:
         is_match = (call["kind"], call["name"], call["arguments"]) == (

@@ -1,4 +1,4 @@
 """Execute lifecycle operations against the store and Substrate, and resume interrupted ones.
 
-A request enters `service`, is scheduled by `executor`, and runs the functions in `steps` under a `lease`.
+`service` receives a request, `executor` schedules it, and `steps` does the work while a `lease` is held.
 """

@@ -43,15 +43,15 @@ _DELETE_SECONDS: Final = 30.0
 _LATE_SNAPSHOT_SECONDS: Final = 30.0
 """How long to keep retrying the deletion of a failed checkpoint's snapshots.
 
-A request for a snapshot that timed out may reach Substrate after the first deletion.
+A timed-out request may still reach Substrate and create its snapshot after the first deletion attempt.
 """
 
 
 class Checkpoints:
     """Creates, forks and deletes checkpoints. The `creator` argument is the calling user. Thread-safe.
 
-    Creating a checkpoint is an operation on its instance, so `operations` runs it under a lease and resumes
-    it after a crash. Methods raise OperationError or StoreError, and timeouts are in seconds.
+    Like suspending an instance, creating a checkpoint holds a lease on the instance and is resumed after a
+    crash. Methods raise OperationError or StoreError, and timeouts are in seconds.
     """
 
     def __init__(self, operations: Operations, store: CheckpointStore) -> None:
@@ -144,7 +144,7 @@ class Checkpoints:
         return checkpoint
 
     def _run(self, instance: Instance, request_id: str, waiter: Waiter) -> bool:
-        """Run a CHECKPOINT operation to its end. Return False if another request kept it from starting."""
+        """Create a checkpoint and wait for it. Return False if another request got to the instance first."""
         executor, name = self._executor, instance_name(instance)
         outcome = begin(Operation.CHECKPOINT, instance.status)
         if isinstance(outcome, Rejected):
@@ -173,9 +173,9 @@ class Checkpoints:
     def _save(self, context: StepContext) -> Instance:
         """Execute a CHECKPOINT operation.
 
-        The operation also ends if a snapshot fails, so that the instance accepts messages again. When the
-        operation ends, the store marks the checkpoint READY if its snapshots were recorded, and otherwise
-        discards it.
+        A failed snapshot ends the operation instead of retrying it, so that the instance accepts messages
+        again. When the operation ends, the store marks the checkpoint READY if its snapshots were recorded,
+        and otherwise discards it.
         """
         checkpoint = self._store.unfinished(context.instance.id)
         if checkpoint is None:
@@ -211,7 +211,7 @@ class Checkpoints:
 
 
 def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
-    """Return whether an earlier request's checkpoint is READY. Raise if this request cannot reuse it."""
+    """Return whether the checkpoint with the same `request_id` is READY. Raise if it cannot be reused."""
     hint = "create a checkpoint with a new `request_id`"
     if existing.instance != instance.id:
         message = "`request_id` was already used for a checkpoint of a different instance"

@@ -107,7 +107,7 @@ def checkpoints_unsupported_error(target: str) -> OperationError:
 
 
 def different_source_error() -> OperationError:
-    """Build the error for a `request_id` whose instance was not created from the requested source."""
+    """Build the error for reusing a `request_id` with a different checkpoint to fork, or without one."""
     message = "`request_id` was already used to create or fork a different instance"
     return OperationError(
         StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, "use a new `request_id`"

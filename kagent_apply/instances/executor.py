@@ -53,7 +53,7 @@ Submit = Callable[[Callable[[], None]], object]
 """Schedules a function on a worker thread."""
 
 StoreClaim = Callable[[LeaseRequest], "Instance | None"]
-"""A callback that records in the store that this replica is executing an operation.
+"""A callback that writes a new operation, and this replica's lease on it, to the database.
 
 It returns the stored instance, or None if a concurrent write came first.
 """
@@ -115,10 +115,10 @@ class OperationExecutor:
         return stored
 
     def request_preemption(self, instance: Instance) -> bool:
-        """Ask an instance's current operation to give way to a delete request.
+        """Ask an instance's current operation to stop early, so that the instance can be deleted.
 
-        Return True if no replica is executing an operation on the instance, so the deletion can start now.
-        If this process is executing one, tell it to stop retrying Substrate calls that time out.
+        Return True if no replica is executing an operation on the instance, so the deletion can start now. An
+        operation that is running in this process is told to stop retrying Substrate calls that time out.
         """
         run = self.runs.find(instance_name(instance))
         if run is not None:
@@ -225,8 +225,8 @@ class OperationExecutor:
         """Execute the operation's steps and return the updated instance.
 
         The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other Substrate
-        errors are raised. They also cancel the operation if this attempt began it (`claimed`) and Substrate
-        is still unchanged.
+        errors are raised. Such an error also cancels the operation if it has not changed Substrate yet and
+        `claimed` is true, meaning that the operation is new and was not resumed.
         """
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
@@ -271,7 +271,7 @@ class Run:
         claim_resolved: Set once the attempt has acquired the operation's lease, or failed to acquire it.
         done: Set when the attempt ends. If the attempt lost the lease or never got it, `result` and
             `error` are both None, and the caller must read the instance from the store.
-        preempted: Set when a request to delete the instance needs the attempt to end.
+        preempted: Set to ask the attempt to stop, because a request to delete the instance is waiting.
     """
 
     name: InstanceName
@@ -368,9 +368,9 @@ class RetrySchedule:
     def prune(self, pending: Collection[InstanceName], lease: float) -> None:
         """Forget the retry delays of operations that no longer need a retry.
 
-        A delay is kept if its instance is in `pending`, the instances known to have an unfinished
-        operation. An instance whose operation just failed appears in `pending` only after its lease expires.
-        Every other delay is therefore kept for `lease` more seconds after its retry is due.
+        A delay is kept if its instance is in `pending`, the instances known to have an unfinished operation.
+        A newly failed operation is missing from `pending` until its lease expires. To avoid losing its delay,
+        all other delays are kept until `lease` seconds after their retry is due.
         """
         with self._lock:
             now = self._clock.monotonic()

@@ -36,7 +36,7 @@ class IdleDeleter:
             self._thread.join(timeout)
 
     def delete_idle(self, now: datetime) -> None:
-        """Delete the idle instances one by one, so that each is checked just before its deletion."""
+        """Delete idle instances. Look up one at a time, so that none is deleted based on a stale list."""
         store, since, after = self._operations.executor.store, now - timedelta(seconds=self._seconds), ""
         while not self._stopped.is_set() and (found := store.find_idle(since, after)):
             creator, name = found

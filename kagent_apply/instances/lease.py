@@ -1,4 +1,4 @@
-"""Operation leases, and the timeouts and clock they depend on.
+"""Leases, which let only one replica at a time execute an instance's operation, and their timeouts.
 
 See docs/design/decisions.md.
 """
@@ -32,8 +32,8 @@ class OperationLimits:
     Attributes:
         lease_seconds: How long a replica can be unresponsive before another may take over its operations.
         rpc_timeout: Timeout of a Substrate call that is expected to return at once, such as a read.
-        step_timeout: Timeout for starting or suspending an actor, and the total time for repeating any other
-            Substrate call that times out.
+        step_timeout: Timeout for starting or suspending an actor. Other Substrate calls that time out are
+            retried for this long in total.
         workers: Number of worker threads.
         max_operations: Maximum number of running and queued operations.
         max_recovering: Maximum number of interrupted operations to resume in the background at once.
@@ -101,8 +101,8 @@ class ServerStoppingError(ApplyError):
 class HeldLease:
     """A lease held by this replica, with the last stored version of the instance.
 
-    `started` is the monotonic time just before the lease was requested. Expiry is counted from then, so
-    that this replica never relies on a lease that has already expired in the store.
+    `started` is the monotonic time just before the lease was requested. The database starts its own count
+    later, so this replica always sees the lease expire before the database does.
     """
 
     def __init__(
@@ -162,7 +162,7 @@ class HeldLease:
     def renew_if_due(self) -> None:
         """Renew the lease if less than `_RENEW_FRACTION` of it remains and no other thread is writing it.
 
-        A failed renewal is only logged, because the lease is checked again before every Substrate call.
+        A failed renewal is logged and not raised. That is safe because each Substrate call checks the lease.
         """
         if self._remaining() < self._limits.lease_seconds * _RENEW_FRACTION and self._lock.acquire(
             blocking=False

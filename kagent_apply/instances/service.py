@@ -1,4 +1,4 @@
-"""The entry point for lifecycle requests: start an operation unless it is running, and await its result."""
+"""Handle requests such as create or suspend: start the operation if needed, and wait for its result."""
 
 from __future__ import annotations
 
@@ -72,8 +72,8 @@ class Operations:
     """Creates, suspends, resumes, updates and deletes instances. Thread-safe.
 
     Each request waits up to `timeout` seconds and raises OperationError on failure. After a timeout, the
-    operation continues in the background. Once `start` has been called, an operation that is interrupted
-    after it may have changed Substrate is retried automatically.
+    operation continues in the background. If an interrupted operation may already have changed Substrate, the
+    threads launched by `start` retry it.
     """
 
     def __init__(
@@ -139,8 +139,8 @@ class Operations:
     def update(self, creator: str, name: InstanceName, timeout: float) -> Instance:
         """Move an instance and its sub-agents to the agent's current revision, and keep the conversation.
 
-        The update is refused while a task is open, or if the new revision changes the engine or the Dedicated
-        sub-agents.
+        The update is refused while a task is unfinished, or if the new revision adds or removes a Dedicated
+        sub-agent or changes the engine (such as `claude` to `codex`).
         """
         return self._change(Operation.UPDATE, creator, name, timeout)
 
@@ -189,7 +189,7 @@ class Operations:
         return idle
 
     def _submit(self, work: Callable[[], None]) -> object:
-        """Run `work` in the pool with the caller's trace context."""
+        """Run `work` in the thread pool with the caller's trace context."""
         return self._pool.submit(copy_context().run, work)
 
     def _change(
@@ -268,8 +268,8 @@ class Operations:
     ) -> Instance | None:
         """Wait for and return the instance that an earlier request with the same `request_id` created.
 
-        If there is no such instance, raise `error`, the reason that this request could not store a new one.
-        If `error` is None too, return None so that the caller tries again.
+        If there is no such instance, raise `error`, which says why this request could not create one. If
+        there is neither an instance nor an error, return None so that the caller tries again.
         """
         waiter.check()
         instance = self.executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
@@ -306,8 +306,8 @@ class Operations:
     def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
         """Build the record to store for a new instance.
 
-        The create operation is marked from the start as having possibly changed Substrate (`issued`). After
-        a transient error, it is therefore retried instead of canceled.
+        The record has `issued` set, which means that Substrate may already have been changed. This makes a
+        transient error retry the creation instead of canceling it.
         """
         now = self.executor.clock.utc()
         instance_id = new_instance_id(now)

@@ -56,7 +56,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.lifecycle import Rejected
 
 _LONG_PHASES: Final = {Phase.RESUME, Phase.SUSPEND, Phase.SNAPSHOT}
-"""Steps that transfer a snapshot. Substrate discards its progress if such a call times out."""
+"""The slow steps, which transfer a snapshot. If one times out, Substrate restarts the transfer from zero."""
 
 _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
@@ -64,12 +64,12 @@ T = TypeVar("T")
 
 
 DrainTasks = Callable[[str], bool]
-"""Asks the open tasks of the instance with this ID to stop, and returns True if there are none."""
+"""A callback that asks an instance's running tasks to stop. It returns True once none are left."""
 
 _DRAIN_POLL_SECONDS: Final = 0.05
 
 _MAX_POOL_WAIT_SECONDS: Final = 600
-"""How long to wait for workers. After that, a creation fails and a resume leaves the instance suspended."""
+"""How long to wait for free Substrate workers before a create fails or a resume gives up."""
 
 _TIMEOUT_FRACTION: Final = 0.8
 """A failed call counts as timed out if it used at least this fraction of its timeout."""
@@ -197,7 +197,7 @@ class MemberFailedError(ApplyError):
 class StepContext:
     """Lets an operation call Substrate and update the store while it holds its lease.
 
-    `claimed` is true if this attempt began the operation, and false if it resumed an interrupted one.
+    `claimed` is true for a newly started operation, and false for one that is resumed after an interruption.
     `is_preempted` returns whether a delete request is waiting to replace the operation.
     """
 
@@ -246,7 +246,7 @@ class StepContext:
                     raise
 
     def _call_long(self, phase: Phase, call: Callable[[float], T]) -> T:
-        """Make a call that can take longer than the lease, which is renewed in the meantime.
+        """Make a Substrate call that may outlast the lease's duration. The lease is renewed meanwhile.
 
         The call is canceled if the lease is lost or the server stops. Once the call has run for
         `limits.rpc_timeout`, a request to delete the instance also cancels it.
@@ -273,7 +273,7 @@ class StepContext:
         return reply
 
     def wait_for_earlier_calls(self) -> None:
-        """Wait until Substrate calls from the previous lease holder have had time to finish or time out."""
+        """Wait until the previous lease holder's Substrate calls must have finished or timed out."""
         until = self.lease.acquired_at + self.limits.rpc_timeout
         while (left := until - self.clock.monotonic()) > 0:
             self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
@@ -297,7 +297,7 @@ class StepContext:
             self.lease.update(self.instance.status, members)
 
     def issue(self, members: tuple[Member, ...]) -> None:
-        """Record in the store that the operation is about to change Substrate and cannot be canceled.
+        """Record that the operation is about to change Substrate, after which it can no longer be canceled.
 
         For a deletion, this also sets the state to DELETING. `members` is saved in the same write. Nothing
         is written if the stored status is already up to date.
@@ -309,7 +309,7 @@ class StepContext:
     def finish(self, progress: MemberProgress | None = None) -> Instance:
         """Record that the operation has ended, and release its lease.
 
-        `progress`, such as RUNNING or SUSPENDED, is stored as every actor's last completed step if given.
+        If `progress` (such as SUSPENDED) is given, store it as the last completed step of every actor.
         """
         members = tuple(
             replace(member, progress=progress or member.progress) for member in self.instance.members
@@ -392,8 +392,8 @@ def _with_progress(
 def _require_actors(context: StepContext) -> Actors:
     """Read the actors to suspend or resume. Fail the instance if one is gone, replaced or crashed.
 
-    If the driver can restart crashed actors when the next message arrives, a crashed actor is only left out
-    of the result.
+    There is one exception: if the driver can restart a crashed actor at the next message, that actor is
+    skipped and the instance does not fail.
     """
     actors: Actors = {}
     for member in context.instance.members:
@@ -494,7 +494,7 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:
-    """Set the actors' egress policies and start them. With too few workers, leave no actor running."""
+    """Set the actors' egress policies and start them. If there are too few workers, suspend them all."""
     members = {member.path: member for member in _leaves_first(context) if member.path in actors}
     restricted: Actors = {}
     for path, member in members.items():
@@ -538,7 +538,7 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
 def _release_workers(context: StepContext) -> None:
     """Suspend the actors of an instance that failed to start, so that they do not keep their workers.
 
-    A failed call is only logged, so that it does not hide the reason why the instance failed.
+    An error while suspending is logged and not raised, so that it does not hide the original failure.
     """
     status = context.instance.status
     starting = status.operation in {Operation.CREATE, Operation.RESUME}

@@ -1,8 +1,8 @@
 """Move an instance to its agent's current revision between two turns, and keep its conversation.
 
-The transaction that begins the operation also switches the instance to the new revision. The operation's
-steps then move each actor to that revision, and are repeated after a crash. No message is accepted until they
-finish, so an agent and its sub-agents never run different revisions.
+One database transaction starts the update and records the instance's new revision. Each actor is then moved
+to that revision, which is repeated if the server crashes. The instance rejects messages until all actors have
+moved, so an agent and its sub-agents never run different revisions.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kagent_apply.model.instance import Instance, LifecycleStatus, PreparedRevis
 
 
 def check_update(executor: OperationExecutor, instance: Instance, new: PreparedRevision) -> None:
-    """Raise OperationError, with the reason, if the instance cannot continue on `new` now."""
+    """Raise OperationError, with the reason, if the instance cannot be moved to the revision `new` now."""
     old = executor.store.revision(instance.agent, instance.revision) or new
     before, after = ({member.path: member.adapter for member in it.members} for it in (old, new))
     if not isinstance(driver := executor.drivers(new.target), ActorUpdater):
@@ -39,7 +39,7 @@ def check_update(executor: OperationExecutor, instance: Instance, new: PreparedR
 def begin_update(
     executor: OperationExecutor, before: Instance, status: LifecycleStatus, revision: PreparedRevision
 ) -> partial[Instance | None]:
-    """Return a function that stores the start of an UPDATE operation, for `OperationExecutor.claim`."""
+    """Return a callback for `OperationExecutor.claim` that records the start of an update in the store."""
     templates = {member.path: member.actor_template for member in revision.members}
     after = replace(
         before,

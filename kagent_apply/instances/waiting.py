@@ -1,4 +1,4 @@
-"""Wait on behalf of a request until an operation ends, whichever replica executes it."""
+"""Make a request wait until an operation ends, even if another replica is executing the operation."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _MAX_POLL_SECONDS: Final = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Waiter:
-    """Waits on behalf of a request and raises DEADLINE_EXCEEDED when its deadline passes."""
+    """Lets an API request wait or sleep, and raises DEADLINE_EXCEEDED when the request's deadline passes."""
 
     clock: Clock
     deadline: Deadline
@@ -116,7 +116,7 @@ def await_operation(
 
 
 def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
-    """Return the instance if the operation recorded in `claimed` succeeded, or raise OperationError."""
+    """Return the instance if the awaited operation (`claimed`) succeeded. Otherwise raise OperationError."""
     ended = finish(current.status, claimed)
     if isinstance(ended, LifecycleStatus):
         return current

@@ -23,13 +23,13 @@ _STATES_WITH_WORKER: Final = {ActorState.RESUMING, ActorState.RUNNING, ActorStat
 """The states in which an actor occupies a worker. An interrupted call can leave it resuming or suspending."""
 
 _RETRY_LOCK: Final = Lock()
-"""Makes the agent instances that found the worker pool full retry one at a time, within this replica."""
+"""Ensures that only one instance at a time in this replica retries after finding the worker pool full."""
 
 _WAITING: Final[dict[ActorName, tuple[str, str]]] = {}
 """The last PoolFullError's message and hint for each waiting instance, keyed by its first actor's name."""
 
 _MAX_WAITING: Final = 10_000
-"""`_WAITING` is cleared at this size, because deleted instances are not removed from it."""
+"""The size at which `_WAITING` is cleared. Otherwise the entries of deleted instances would pile up."""
 
 # How long an instance waits for the lock, depending on whether it already has some of its workers.
 _PARTLY_STARTED_WAIT_SECONDS: Final = 60.0
@@ -43,10 +43,10 @@ def start_together(
 ) -> None:
     """Start an instance's actors. If the worker pool is full, suspend those that are already running.
 
-    First attempts run concurrently, but retries hold a lock. Otherwise, waiting instances could keep taking
-    one free worker each, and none would ever get enough. An instance that got only some of its workers
-    retries once and, if that fails, suspends its actors to free their workers. Replicas do not share the
-    lock, so a random delay separates their attempts.
+    First attempts run concurrently, but retries hold a lock. Without the lock, waiting instances could each
+    grab one free worker, and none would get all the workers that it needs. An instance that got only some of
+    its workers retries once and, if that fails, suspends its actors to free their workers. Replicas do not
+    share the lock, so a random delay separates their attempts.
 
     Args:
         actors: The actors by sub-agent path, in the order in which to start them. Updated as they start.

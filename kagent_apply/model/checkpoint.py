@@ -22,7 +22,7 @@ class CheckpointState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """A position in an instance's conversation, with a snapshot of each of its actors at that position.
+    """A saved point in an instance's conversation, with a snapshot of each of its actors at that point.
 
     `agent`, `creator`, `revision` and `labels` are those of the instance.
 
@@ -49,7 +49,7 @@ class Checkpoint:
 def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Checkpoint:
     """Build the record of a new checkpoint, and choose the names of its snapshots.
 
-    The top agent's snapshot is named `checkpoint-<ID>`, as in kagent. The others add an index as a suffix.
+    The top agent's snapshot is named `checkpoint-<ID>`, as in kagent. Sub-agents' names add a numeric suffix.
     """
     return Checkpoint(
         id=checkpoint_id,

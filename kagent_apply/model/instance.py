@@ -56,9 +56,9 @@ class Operation(IntEnum):
     RESUME = 3
     DELETE = 4
     CHECKPOINT = 5
-    """kagent's protobuf enum has no such value, so API responses show no operation."""
+    """Creating a checkpoint. API responses show no operation, because kagent's enum lacks this value."""
     UPDATE = 6
-    """Like CHECKPOINT, this operation is not shown in API responses."""
+    """Moving to a new revision. API responses show no operation, because kagent's enum lacks this value."""
 
 
 class Permission(IntEnum):
@@ -69,7 +69,7 @@ class Permission(IntEnum):
 
 
 class FailureReason(StrEnum):
-    """The Actor problem that caused an instance to become FAILED."""
+    """Why an instance became FAILED. Each value names a problem with one of its Actors."""
 
     ACTOR_MISSING = "ActorMissing"
     ACTOR_MISMATCH = "ActorMismatch"
@@ -77,7 +77,7 @@ class FailureReason(StrEnum):
     ACTOR_REFUSED = "ActorRefused"
     """Substrate permanently rejected the request to create or start the Actor, or never had room for it."""
     SNAPSHOT_UNUSABLE = "SnapshotUnusable"
-    """The snapshot from which a fork's Actor should start is missing or damaged."""
+    """The instance is a fork of a checkpoint whose snapshot is missing or damaged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +136,7 @@ class PreparedMember:
         spec_digest: The digest of the ActorTemplate's spec, as recorded in the lock.
         manifest: The content of the committed ActorTemplate file.
         egress: The egress rules as protobuf JSON, or None if the target has no egress policies.
-        adapter: The adapter that generated the runtime's configuration, such as `python`.
+        adapter: The kind of runtime that the sandbox was configured for, such as `python`.
         skills: The name of each skill used in the sandbox, keyed by the skill's digest.
     """
 
@@ -156,7 +156,7 @@ class PreparedRevision:
 
     `revision` is the lock digest, `sha256:<hex>`. `labels` come from the top AgentTemplate and do not affect
     the digest. `members` are sorted by path, so the top agent's sandbox is first. `skills` has an archive for
-    each skill digest. It is empty in a revision read from the store, which loads skills on demand.
+    each skill digest. A revision that is read from the database has no `skills`, as they load on demand.
     """
 
     agent: AgentName
@@ -168,13 +168,13 @@ class PreparedRevision:
 
 
 class MemberProgress(StrEnum):
-    """The last lifecycle step that was stored for an actor. The actor may have completed later steps."""
+    """The last lifecycle step recorded for an actor. The record may lag behind the actor's real state."""
 
     PLANNED = "planned"
     CREATED = "created"
     RUNNING = "running"
     FENCED = "fenced"
-    """Closed to new messages before being suspended or deleted."""
+    """The actor accepts no new messages, because it is about to be suspended or deleted."""
     SUSPENDED = "suspended"
     DELETED = "deleted"
 
@@ -194,8 +194,8 @@ class Snapshot:
 class Member:
     """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes.
 
-    In a fork, `source` is the snapshot from which the actor starts. During an update, the actor may still
-    use `previous_template`.
+    In a fork, `source` is the snapshot from which the actor starts. While the instance moves to a new
+    revision, `previous_template` names the old ActorTemplate, which the actor may still be using.
     """
 
     path: str
@@ -223,8 +223,8 @@ class Lease:
 class Instance:
     """A stored agent instance, updated by compare-and-swap on `version`.
 
-    `revision` is the digest of its revision, which only an update changes. Timestamps are in UTC.
-    If the instance is a fork, `forked_from` is the ID of its checkpoint.
+    `revision` is the digest of the agent version that the instance runs. Timestamps are in UTC. If the
+    instance is a fork, `forked_from` is the ID of its checkpoint.
     """
 
     id: str
@@ -254,7 +254,7 @@ def actor_authority(atespace: str, name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """A grant of access to an instance. Only the token's digest is stored."""
+    """A grant that lets anyone with its token access an instance. Only the token's digest is stored."""
 
     id: str
     namespace: str
@@ -268,7 +268,7 @@ class Share:
 def plan_members(instance_id: str, revision: PreparedRevision) -> tuple[Member, ...]:
     """Assign an actor name to each sandbox of a revision.
 
-    The top agent's actor is named `ai-<instance ID>`, as in kagent. The others add an index as a suffix.
+    The top agent's actor is named `ai-<instance ID>`, as in kagent. Sub-agents' names add a numeric suffix.
     """
     return tuple(
         Member(member.path, f"ai-{instance_id}" + (f"-{index}" if index else ""), member.actor_template)

@@ -3,8 +3,8 @@
 Each function takes the stored status and returns the next one. The caller writes the result by
 compare-and-swap, and starts again from a fresh read on conflict.
 
-An operation has three stages: `begin` claims the instance for it, `issue` records that it is about to
-change Substrate, and `finish` ends it. Each operation gets a sequence number, so that a delayed worker
+An operation has three stages: `begin` reserves the instance, `issue` records that Substrate is about to be
+changed, and `finish` ends the operation. Each operation gets a sequence number, so that a delayed worker
 cannot finish a later operation by mistake. See docs/design/instance-lifecycle.md.
 """
 
@@ -58,8 +58,8 @@ FAILURE_REASONS: Final = {
 }
 """The reasons for which each operation may mark an instance FAILED.
 
-A rejection by Substrate fails only CREATE, because failing an existing instance would lose its state. DELETE
-tolerates missing and crashed actors.
+If Substrate rejects a call, only a new instance becomes FAILED: an existing one would lose its conversation.
+DELETE tolerates missing and crashed actors.
 """
 
 INITIAL_STATUS: Final = LifecycleStatus(State.CREATING, Operation.CREATE, claim=1)
@@ -82,7 +82,7 @@ class Claimed:
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """The same operation is already in progress. The caller may wait for it or take it over."""
+    """The requested operation is already in progress. The caller may wait for it or take it over."""
 
     status: LifecycleStatus
 
@@ -151,8 +151,8 @@ def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stall
     """Decide whether a request starts an operation, waits for the same one to finish or is rejected.
 
     `stalled` is true if the instance has an unfinished operation that no worker is executing. DELETE may
-    replace such an operation, because otherwise the instance might never be deletable. The deletion
-    inherits the `issued` flag, which records that Substrate may already have been changed.
+    replace such an operation, because otherwise the instance might never be deletable. The deletion keeps the
+    old operation's `issued` flag, which means that Substrate may already have been changed.
     """
     if existing is None or existing.state is State.DELETED:
         return INSTANCE_NOT_FOUND
@@ -175,8 +175,8 @@ def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stall
 def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
     """Set `issued` to record that the operation is about to change Substrate and can no longer be canceled.
 
-    `claimed` is the instance's status from when the worker took on the operation. For DELETE, this also
-    sets the state to DELETING and clears any failure.
+    `claimed` is the status that the instance had when the operation began. For DELETE, this also sets the
+    state to DELETING and clears any failure.
     """
     if not is_in_progress(current, claimed):
         return _SUPERSEDED
@@ -188,8 +188,8 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
     """Cancel the operation recorded in `claimed`, and return the instance's new status.
 
-    Return `current` unchanged if the operation has ended or may already have changed Substrate. Do the same
-    for a CREATING instance, which would otherwise be stuck in that state. Only the worker that began the
+    Return `current` unchanged if the operation has ended or may already have changed Substrate. A creation is
+    never canceled either, because the instance would stay CREATING forever. Only the worker that began the
     operation may call this function.
     """
     if not is_in_progress(current, claimed) or current.issued or current.state is State.CREATING:
@@ -200,8 +200,8 @@ def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStat
 def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
     """Return the instance's status after the operation recorded in `claimed` succeeds.
 
-    If that operation is no longer in progress, return `current` if the instance reached the intended state,
-    such as READY for a resume. Otherwise return `Rejected`.
+    The operation may already have ended. In that case, return `current` if the instance is in the intended
+    state, such as READY after a resume, and `Rejected` if it is not.
     """
     if claimed.operation is None:
         raise ValueError("cannot finish an operation that was not claimed")
@@ -227,7 +227,7 @@ def fail(current: LifecycleStatus, claimed: LifecycleStatus, failure: Failure) -
 
 
 def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
-    """Return whether the operation recorded in the earlier status `claimed` is still running in `current`."""
+    """Return whether the status `current` still shows the same operation as the earlier status `claimed`."""
     return current.operation is not None and (current.operation, current.claim) == (
         claimed.operation,
         claimed.claim,

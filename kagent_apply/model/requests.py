@@ -21,7 +21,7 @@ from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_la
 _HYPHENATED_UUID: Final = r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"
 _MAX_UUID_LENGTH: Final = len("urn:uuid:") + 36
 _PAGE_TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{1,64}")
-"""Matches base64url text long enough for any accepted UUID format."""
+"""Matches a page token: base64url text, with room for an encoded UUID in any accepted format."""
 
 DEFAULT_PAGE_SIZE: Final = 50
 """Page size used when the request's limit is 0."""
@@ -40,7 +40,7 @@ _WHITE_SPACE: Final = (
 )
 """The characters that may not start or end a `request_id`: Unicode `White_Space`, as in kagent.
 
-They are listed because Python's `str.strip` also treats four control characters as whitespace.
+Python's `str.strip()` default cannot be used, because it also removes four control characters.
 """
 
 INVALID_PAGE_TOKEN: Final = FieldViolation(
@@ -322,7 +322,7 @@ def validate_request_id(request_id: str) -> Iterator[FieldViolation]:
 
 
 def validate_labels(labels: Mapping[str, str]) -> Iterator[FieldViolation]:
-    """Report the first invalid label in a filter, which would otherwise silently match nothing."""
+    """Report the first invalid label in a list filter. Unreported, it would just make the list empty."""
     if len(labels) > MAX_MATCH_LABELS:
         message = f"`match_labels` has more than {MAX_MATCH_LABELS} labels"
         yield FieldViolation("match_labels", message, "use fewer labels and filter the results in the client")

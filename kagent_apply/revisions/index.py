@@ -1,4 +1,4 @@
-"""Poll a Git ref or a cluster, prepare its revisions in Substrate and serve each one when it is ready.
+"""Poll Git or a cluster for revisions, and serve each one once its ActorTemplates are ready in Substrate.
 
 One background thread does this work and keeps the results in memory, so requests never wait for Git or
 Substrate to look up a revision.
@@ -73,8 +73,8 @@ _FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
 class RevisionIndex:
     """Tracks which revision of each agent new instances should use.
 
-    That is the latest valid revision whose ActorTemplates are ready in Substrate. Until the source (a Git ref
-    or a cluster) has been read, revisions from the on-disk cache are used.
+    New instances use the latest valid revision whose ActorTemplates are ready in Substrate. Until the source
+    (a Git ref or a cluster) has been read, revisions from the on-disk cache are used.
 
     It is thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` must not raise.
     """
@@ -184,7 +184,7 @@ class RevisionIndex:
             self._wake.wait(max(0.0, until - self._clock()))
 
     def catch_up(self, since: datetime) -> None:
-        """Poll the source on this thread, unless a poll that began after `since` has finished."""
+        """Poll Git or the cluster now, on this thread, unless a completed poll started after `since`."""
         if self._polled_at <= since:
             with self._loading:
                 if self._polled_at <= since:
@@ -197,9 +197,9 @@ class RevisionIndex:
         self._wake.set()
 
     def retry(self) -> None:
-        """Make the polling loop recheck now each revision whose ActorTemplates are not ready.
+        """Make the polling loop immediately recheck every revision whose ActorTemplates are not ready.
 
-        This includes revisions that Substrate rejected, which otherwise wait for a new commit.
+        This includes revisions that Substrate rejected, which are normally retried only after a new commit.
         """
         self._retry_requested = True
         self._wake.set()
@@ -268,8 +268,8 @@ class RevisionIndex:
     def _promote(self, found: PairEntry) -> None:
         """Use an agent's latest valid revision for new instances, if its ActorTemplates are ready.
 
-        The revision in use is replaced even if the digest is the same, because the AgentTemplate's labels
-        can change without affecting the digest.
+        The revision is replaced even if its digest is unchanged. It may have new AgentTemplate labels, which
+        the digest does not cover.
         """
         if found.candidate is None or not ((attempt := self._attempt(found)) and attempt.ready):
             return
@@ -353,8 +353,8 @@ class ReadinessTracker:
     def prepare_due(self, wanted: Mapping[AgentName, PreparedRevision], commit: str) -> Iterator[AgentName]:
         """Try to make the `wanted` revisions ready in Substrate, and yield each agent as its attempt ends.
 
-        A revision is skipped until its retry delay has passed or, if it was rejected, until the commit
-        changes. Earlier attempts for agents that are not in `wanted` are forgotten.
+        A revision is skipped during its retry delay, and a rejected one is skipped until the next commit.
+        Earlier attempts for agents that are not in `wanted` are forgotten.
         """
         self._attempts = {agent: attempt for agent, attempt in self._attempts.items() if agent in wanted}
         now = self._clock()

@@ -36,7 +36,7 @@ Value = TypeVar("Value")
 MAX_DIRECTORIES: Final = 200_000
 """The maximum number of directories to search for projects.
 
-A small commit can describe a huge directory tree by referring to the same subtree many times.
+Without a limit, a small commit could stall the search by referring to the same Git subtree many times.
 """
 
 MAX_PAIRS: Final = 50_000
@@ -104,7 +104,7 @@ class TreeCache:
     def config_path(self, tree: str) -> str:
         """Return the path at which to look for the project's configuration in a Git tree.
 
-        This is `kagent-render.yaml` if it exists, and otherwise the path where output branches keep a copy.
+        This is `kagent-render.yaml` if it exists. Branches that hold only rendered output use another path.
         """
         return CONFIG_FILE if CONFIG_FILE in self.entries(tree) else BRANCH_CONFIG
 
@@ -156,10 +156,10 @@ class Listing:
 
     Attributes:
         tree: The ID of the commit's root Git tree.
-        locations: Each agent's directories. There are several if more than one project renders the agent.
+        locations: The directories of each agent's rendered files, one per project that renders the agent.
         broken: The error for each project or namespace whose list of agents could not be read.
         transient: Whether an error came from an unreadable Git object, so that a retry may succeed.
-        skipped: An explanation for each project whose agents are run by kagent's controller.
+        skipped: A message for each project that was ignored because kagent's controller runs its agents.
     """
 
     tree: str
@@ -300,7 +300,7 @@ class PairLister:
     def _has_lock(self, tree: str) -> bool:
         """Return whether an output directory contains the lock of any agent.
 
-        Locks that were rendered for AgentPlugins do not count.
+        The locks of kube-agents' AgentPlugins do not count, because they do not describe agents to serve.
         """
         level = [tree]
         for depth in range(3):

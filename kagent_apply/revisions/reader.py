@@ -78,11 +78,11 @@ class RevisionSource(Protocol):
     """The directory of the only project to serve, or None for all projects."""
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the current agents, or `before` itself if nothing has changed. Raises RefError."""
+        """Return the current agents, or the previous result `before` if nothing changed. Raises RefError."""
         ...
 
     def can_serve(self, revision: PreparedRevision) -> bool:
-        """Return whether Git or the cluster still has the ActorTemplates of a previously ready revision."""
+        """Return whether the ActorTemplates of a once-ready revision are still in Git or the cluster."""
         ...
 
 
@@ -105,19 +105,19 @@ class CommitReader:
         self._total_bytes = 0
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
-        """Return the agents at the Git ref, or `before` itself if the ref has not moved. Raises RefError."""
+        """Return the agents at the Git ref, or the previous result `before` if unchanged. Raises RefError."""
         tip = self._repository.tip()
         return before if tip.id == before.commit and before.complete else self.read(tip, before)
 
     def can_serve(self, revision: PreparedRevision) -> bool:  # noqa: ARG002
-        """Return True, because a revision from Git includes all its files."""
+        """Return True, because a revision read from Git carries its own copy of its ActorTemplates."""
         return True
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
         """Read and verify the agents in the commit `tip`. Raise RefError if fetching fails.
 
-        An agent with invalid files falls back to its last valid revision. That comes from the Git history or
-        from `before`, the result of the previous call.
+        An agent with invalid files falls back to its last valid revision. That revision comes from the Git
+        history or from `before`, the result of the previous call.
         """
         self._previous = before.pairs if before is not None else {}
         self._total_bytes = 0
@@ -282,9 +282,8 @@ class _HistorySearch:
     ) -> Mapping[AgentName, PairEntry]:
         """Return an entry for each invalid agent, with its latest valid revision if there is one.
 
-        `broken` maps each project or namespace whose list of agents is unreadable, for example because of a
-        malformed kustomization, to the error. Its agents are taken from the latest commit with a readable
-        list.
+        `broken` has the error, such as a malformed kustomization, for each project or namespace whose agents
+        cannot be listed. Those agents are taken from the latest commit in which they can be listed.
         """
         self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
         unlisted = dict(broken)
@@ -299,7 +298,7 @@ class _HistorySearch:
         return self._found
 
     def _commits(self) -> Iterator[Commit]:
-        """Yield up to `MAX_HISTORY_DEPTH` earlier commits, stopping at the one that the last poll read."""
+        """Yield up to `MAX_HISTORY_DEPTH` ancestor commits, stopping at the previous poll's commit."""
         parent = self._tip.parent
         for _ in range(MAX_HISTORY_DEPTH):
             if not parent:
@@ -341,7 +340,7 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """Reuse the previous poll's revision for each invalid agent that still has no fallback.
+        """Give each invalid agent the revision from the previous poll, if newer commits had no valid one.
 
         This applies only if the history search reached the commit that the previous poll read. If it did
         not, for example after a force push, these agents get no fallback revision.

@@ -55,8 +55,8 @@ def _pack(files: MemoryFiles) -> bytes:
 class SkillLoader:
     """Loads skills from the vendored copies in a commit, or downloads them from OCI, Git or S3.
 
-    Revisions that use the same skill share one copy in memory. `local` is the served repository, if it is on
-    this machine.
+    Revisions that use the same skill share one copy in memory. `local` is the path of the Git repository that
+    the server reads, or None if the repository is remote.
     """
 
     def __init__(self, trees: TreeCache, local: Path | None = None) -> None:
@@ -67,7 +67,7 @@ class SkillLoader:
     def attach(self, verified: VerifiedRevision, project_tree: str | None) -> VerifiedRevision:
         """Return a copy of the revision that includes a ZIP archive of each of its skills.
 
-        Without the Git tree of a project, skills are downloaded with the default settings.
+        If `project_tree` is None, there are no vendored copies or project settings, so skills are downloaded.
 
         Raise RenderError if a skill is unavailable or does not match its digest in the lock.
         """
@@ -106,8 +106,8 @@ class SkillLoader:
 class RepositorySkills:
     """Loads the skills of revisions that come from a cluster.
 
-    If a project in the Git repository has an agent of the same name, that project's vendored skills and
-    settings are used.
+    The agent is looked up by name in the Git repository. If it is found, the vendored skills and download
+    settings of its project are used.
     """
 
     def __init__(self, repository: Repository, root: str | None) -> None:

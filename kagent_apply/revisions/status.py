@@ -10,7 +10,7 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 
 
 def unready_templates_hint(target: str) -> str:
-    """Name the likely causes of ActorTemplates that stay unready. Substrate's status does not give one."""
+    """Return a hint with likely reasons why ActorTemplates stay unready. Substrate reports no reason."""
     causes = (
         "they were applied to the cluster, that Substrate's ServiceAccount (`ate-system/ate-api-server`) may"
         " `get` the Secrets that they use, that a WorkerPool matches their selector and has a free worker"
@@ -39,8 +39,8 @@ class PairStatus:
     """The revision that new instances of an agent use (`serving`), and the one in Git (`committed`).
 
     Each is a digest, or empty if there is no valid revision. `commit` is the last commit read. If new
-    instances cannot use the committed revision, `problem` says why. `untried` is true if the only reason is
-    that the server has not yet tried to prepare it.
+    instances cannot use the committed revision, `problem` says why. `untried` is true if the only problem is
+    that the server has not yet checked the revision's ActorTemplates in Substrate.
     """
 
     agent: AgentName
@@ -52,7 +52,7 @@ class PairStatus:
 
 
 class Revisions(Protocol):
-    """Non-blocking queries for the committed revisions."""
+    """Looks up which revision of each agent is served. Methods never wait for Git or Substrate."""
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
         """Return the revision for new instances of an agent, or the reason there is none."""
@@ -71,8 +71,8 @@ class Revisions(Protocol):
 class PairView:
     """An agent's status and the revision that its new instances use.
 
-    `pending` is false if only a new commit can fix the agent, because its files are invalid or Substrate
-    rejected them.
+    `pending` is false if the agent's files are invalid or Substrate rejected them. Waiting will not help
+    then: the agent needs a new commit.
     """
 
     status: PairStatus
@@ -127,7 +127,7 @@ class RefProblem:
 
 @dataclass(frozen=True, slots=True)
 class RefRead:
-    """The ref was polled successfully, whether or not it moved."""
+    """An event: the Git ref was polled successfully, whether or not it had a new commit."""
 
     commit: str
 
@@ -142,7 +142,7 @@ class CommitRead:
 
 @dataclass(frozen=True, slots=True)
 class ListingProblem:
-    """A project's or namespace's list of agents is unreadable. Agents already known are still served."""
+    """An event: the agents of a project or namespace cannot be listed. Known agents are still served."""
 
     problem: str
     commit: str
@@ -194,7 +194,7 @@ class EventReporter:
         self._initial_sync_reported = False
 
     def report_ref_problem(self, problem: str) -> None:
-        """Report the ref's error if it changed. An empty string reports recovery."""
+        """Report a new or changed error in reading the Git ref. An empty `problem` reports recovery."""
         if problem != self._ref_problem:
             self._ref_problem = problem
             self._on_event(RefProblem(problem))

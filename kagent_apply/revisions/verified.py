@@ -1,4 +1,4 @@
-"""Verify committed revisions, and keep an on-disk cache of those that new instances use.
+"""Verify committed revisions, and cache on disk the revision that each agent's new instances use.
 
 The cache lets a restarted server create instances while the Git repository is unreachable.
 """
@@ -31,7 +31,7 @@ _MAX_CACHE_FILE_BYTES: Final = 256 << 20
 
 @dataclass(frozen=True, slots=True)
 class VerifiedRevision:
-    """A revision and the content of its lock, which is needed to verify it again."""
+    """A verified revision and its lock file's content, which is kept so that it can be verified again."""
 
     revision: PreparedRevision
     lock: bytes

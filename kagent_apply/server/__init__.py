@@ -1,1 +1,1 @@
-"""The server. `app` starts it, `components` wires it together, and `dispatch` runs requests."""
+"""The server. The module `app` starts it, `components` builds its parts, and `dispatch` runs requests."""

@@ -78,7 +78,7 @@ def a2a_reason(path: str | None, failure: RpcFailure) -> str:
 
 @dataclass(frozen=True, slots=True)
 class A2AHandlers:
-    """Serves the conversation of each instance's top agent."""
+    """Implements the A2A RPCs, through which clients talk to an instance's top-level agent."""
 
     conversations: Conversations
     access: ConversationAccess
@@ -123,8 +123,8 @@ class A2AHandlers:
     async def subscribe(self, request: a2a.SubscribeToTaskRequest, call: RpcContext) -> None:
         """Stream an open task's current state, followed by its new events.
 
-        If the request has the header `x-kagent-after-event: N`, stream the events after the Nth instead. That
-        also works for a finished task.
+        If the request has the header `x-kagent-after-event: N`, stream the events after the Nth instead. With
+        this header, the task may also be a finished one.
         """
         after = _replay_position(call)
         instance = await self._authorize(call, request.tenant, Verb.GET)
@@ -135,7 +135,7 @@ class A2AHandlers:
                 await call.incoming.write(event)
 
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
-        """Return a task's current state, with its transcript if the client asks for that extension."""
+        """Return a task's current state. Add its transcript if the `a2a-extensions` header requests it."""
         _check_history_length(request.history_length)
         instance = await self._authorize(call, request.tenant, Verb.GET)
         task = await self.conversations.get(instance, request.id)

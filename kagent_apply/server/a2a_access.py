@@ -22,7 +22,7 @@ ID_HEADER: Final = "x-kagent-agent-instance-id"
 SHARE_HEADER: Final = "x-share-token"
 
 _SHARE_POLL_SECONDS: Final = 1.0
-"""How often to check the store, during a request, for whether another replica revoked the share it uses."""
+"""How often a request that uses a share token checks whether another replica has revoked the token."""
 
 _RECHECK_SECONDS: Final = 10.0
 """How often a running request's credentials and permission are checked again."""
@@ -42,7 +42,7 @@ _READ_ONLY_SHARE: Final = RpcFailure(
 
 
 class ConversationAccess:
-    """Authorizes A2A requests, and ends a running request if the share that it uses is revoked.
+    """Authorizes A2A requests, and ends a running request if its share token is revoked.
 
     The constructor must be called on the server's event loop.
     """
@@ -72,7 +72,7 @@ class ConversationAccess:
         return instance
 
     def on_revoked(self, share_id: str) -> None:
-        """Fail the running requests that use a share that was just revoked. Safe to call from any thread."""
+        """Fail the running requests that use the token of a revoked share. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
     async def _check_share(self, call: RpcContext, token: str, name: InstanceName, verb: Verb) -> None:

@@ -187,7 +187,7 @@ class A2AHttpApp:
 def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
     """Split a URL path into its `/agents/NAMESPACE/ID` prefix and the rest.
 
-    The namespace and ID are returned as the headers that gRPC clients use to name an instance.
+    The namespace and ID are returned as `x-kagent-agent-instance-*` headers, as in a gRPC request.
     """
     found = _INSTANCE_PREFIX.match(path)
     if found is None:

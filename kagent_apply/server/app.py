@@ -86,7 +86,7 @@ class RunningServer:
         """Stop accepting requests, and wait up to `Settings.drain` seconds for running ones.
 
         Returns:
-            Whether all work finished. Another server with the same store resumes unfinished operations.
+            Whether all work finished. Any server on the same database will resume unfinished operations.
         """
         if self._drained is None:
             deadline = Deadline.after(self._drain_timeout)

@@ -25,7 +25,7 @@ _WILDCARD_HOST: Final = re.compile(r"(?<![^/])(?:0\.0\.0\.0|\[::\])(?=:)")
 class PublicEndpoint:
     """The addresses and authentication methods that this server advertises in A2A agent cards.
 
-    `grpc_port` and `http_url` are where it listens. The `--advertise-*` settings take precedence over them.
+    The server listens at `grpc_port` and `http_url`. Cards show the `--advertise-*` settings instead, if set.
     """
 
     settings: Settings

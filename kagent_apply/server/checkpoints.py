@@ -1,6 +1,6 @@
 """The handlers of CheckpointService.
 
-A checkpoint belongs to the creator of its instance. Share tokens grant no access to it.
+A checkpoint belongs to the creator of its instance. Share tokens grant no access to checkpoints.
 """
 
 from __future__ import annotations

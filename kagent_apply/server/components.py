@@ -363,13 +363,13 @@ class _TemplatePreparer:
 
 
 def open_commit_reader(settings: Settings, directory: Path) -> CommitReader:
-    """Open the revisions in Git. A remote repository is cloned into the state directory `directory`."""
+    """Create a reader for the revisions in Git. A remote repository is cloned under `directory`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
     return CommitReader(repository, load_skills=not settings.echo, root=settings.project_root)
 
 
 def open_skills(settings: Settings, directory: Path) -> RepositorySkills | None:
-    """Open the Git repository that has the vendored skills for `--cluster`. Return None with `--echo`."""
+    """Open the Git repository from which `--cluster` reads vendored skills. Return None with `--echo`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
     return None if settings.echo else RepositorySkills(repository, settings.project_root)
 
@@ -382,7 +382,7 @@ def _open_index(
     drivers: DriverLookup,
     reporter: EventReporter,
 ) -> tuple[RevisionIndex, Controller | None]:
-    """Create the index of revisions from Git. With `--cluster`, create the controller and use its index."""
+    """Create the index that tracks each agent's revision in Git or, with `--cluster`, in the cluster."""
     if not settings.cluster:
         reader, cache = open_commit_reader(settings, directory), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None

@@ -36,8 +36,8 @@ _STOPPING: Final = RpcFailure(
 class ServerLimits:
     """The server's resource limits. Durations are in seconds.
 
-    Requests that follow a task count as streams, and have no timeout. Lifecycle requests beyond
-    `max_waiting_operations` are queued.
+    Requests that wait for or stream a task count against `max_streams`, and have no timeout. At most
+    `max_waiting_operations` requests such as create or suspend run at once, and the rest are queued.
     """
 
     max_waiting_operations: int = 64

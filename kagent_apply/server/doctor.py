@@ -87,7 +87,7 @@ def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Findi
 
 
 class _Doctor:
-    """The checks, which yield findings or raise a startup error. Some need `check_agents` to run first."""
+    """The checks of `doctor`. `check_agents` must run before the checks that inspect agents' revisions."""
 
     def __init__(self, settings: Settings, directory: Path, scratch: Path) -> None:
         self._settings, self._directory, self._scratch = settings, directory, scratch
@@ -197,7 +197,7 @@ class _Doctor:
 
     def check_router(self) -> Findings:
         if (route := components.router_route(self._settings)) is None:
-            raise ConfigError("messages need Substrate's router to reach agents", "set `--substrate-router`")
+            raise ConfigError("the address of Substrate's router is not set", "set `--substrate-router`")
         run_on_loop(_connect(route))
         yield Finding("ok", "it accepts connections")
 
@@ -228,7 +228,7 @@ class _Doctor:
             hint = "set your own image and tag, then run `kagent-render upgrade`"
             yield Finding("failed", f"the digest of `{image.partition('@')[0]}` is all zeros", hint)
         if self._revisions and not placeholders:
-            yield Finding("ok", "none has a placeholder digest")
+            yield Finding("ok", "no image has a placeholder digest")
 
     def _open_cluster(self, namespaces: Sequence[str]) -> kubernetes.Kubernetes:
         configuration = kubernetes.load_configuration(self._settings.kubeconfig, os.environ)

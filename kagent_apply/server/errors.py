@@ -149,8 +149,8 @@ def _describe_origin(error: Exception) -> str:
 def rich_status(failure: RpcFailure, a2a_reason: str = "") -> status_pb2.Status:
     """Encode a failure as a `google.rpc.Status`.
 
-    `a2a_reason` is the A2A specification's name for the error. If set, it goes in the first entry of
-    `details`, where A2A clients look for it.
+    `a2a_reason` is the A2A specification's name for the error. If set, it goes in the first entry of the
+    status's `details`, where A2A clients look for it.
     """
     code = grpc.StatusCode[failure.status].value[0]
     rich = status_pb2.Status(code=code, message=failure.text[:_MAX_MESSAGE_CHARS])

@@ -35,7 +35,7 @@ _FLUSH_SECONDS: Final = 0.5
 _DEADLINE_SLACK_SECONDS: Final = 0.1
 """An RPC that is canceled this close to its deadline counts as timed out.
 
-The client's timer expires slightly before the server's.
+A client that times out cancels the RPC slightly before the server's own timer expires.
 """
 
 _UNIMPLEMENTED: Final = {
@@ -47,7 +47,7 @@ _UNIMPLEMENTED: Final = {
     )
     for service in ("AgentInstanceService", "CheckpointService")
 }
-"""For each kagent service, the error that explains an unsupported method better than "Method not found"."""
+"""The error for an unsupported method of each kagent service. It replaces gRPC's "Method not found"."""
 
 _Behavior = Callable[[Any], Awaitable[Message | None]]
 """An RPC implementation. It takes gRPC's `ServicerContext`, and returns a response or streams several."""
@@ -157,8 +157,8 @@ class GrpcListener:
     async def _read_request(self, context: Any) -> bytes:
         """Wait for the client to send the RPC's request message, and return its bytes.
 
-        A client can open RPCs and never send anything. To limit those, the longest-waiting RPC fails with
-        DEADLINE_EXCEEDED when too many are waiting.
+        A client can open RPCs and never send anything. When too many RPCs are waiting for their message, the
+        oldest one fails with DEADLINE_EXCEEDED.
         """
         if len(self._unread) >= self._limits.max_concurrent_rpcs + self._limits.max_streams:
             oldest = next(iter(self._unread))

@@ -18,7 +18,7 @@ from kagent_apply.server.tls import ServerTls
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _BACKLOG: Final = 2048
 _MAX_OPEN_FILES: Final = 1 << 20
-"""The file descriptor limit to assume if the process has none."""
+"""The limit on open files to assume if the operating system sets none."""
 
 
 class ListenError(ConfigError):

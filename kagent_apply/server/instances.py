@@ -55,7 +55,7 @@ _NO_OPERATION: Final = "UNSPECIFIED"
 class InstanceHandlers:
     """Implements the RPCs that manage instances and shares.
 
-    `on_revoked` is called with the ID of each revoked share, so that requests that use it can be ended.
+    `on_revoked` is called with the ID of each revoked share, to end running requests that use its token.
     """
 
     dependencies: Dependencies

@@ -59,14 +59,14 @@ class RevisionHandlers:
     def in_use(
         self, request: api.ListActorTemplatesInUseRequest, call: RpcContext
     ) -> api.ListActorTemplatesInUseResponse:
-        """Return the names of the ActorTemplates that a namespace's instances use, whoever created them."""
+        """Return the names of the ActorTemplates that are used by any user's instances in a namespace."""
         namespace = require_valid([*validate_namespace(request.namespace)] or request).namespace
         call.authorize(Verb.LIST, namespace)  # No `all-creators` needed: owners are not revealed.
         names = self.dependencies.store.actor_templates().get(namespace, ())
         return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
 
     def namespaces(self, _request: api.ListNamespacesRequest, call: RpcContext) -> api.ListNamespacesResponse:
-        """Return the namespaces that have instances and that the caller may list.
+        """Return the namespaces that contain instances, if the caller may list them.
 
         A namespace is included even if its agents have since been removed from Git.
         """
@@ -94,7 +94,7 @@ class RevisionHandlers:
         """Return whether to show Git errors to a caller whose request matched no agents.
 
         Git errors reveal the repository's location, so they require the `list` permission. If the request
-        names a namespace, that permission was already checked. Otherwise the caller must have it for all
+        names a namespace, that permission was already checked. Otherwise the caller needs `list` in all
         namespaces.
         """
         return bool(namespace) or call.is_allowed(Verb.LIST, "")  # Only a `*` rule matches "".

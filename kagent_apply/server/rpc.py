@@ -106,7 +106,7 @@ class RpcContext:
     Attributes:
         deadline: The `time.monotonic()` value at which the RPC times out.
         resources: Cleanup actions that run when the RPC ends.
-        scope: The timeout around a running async handler. `interrupt()` expires it to cancel the handler.
+        scope: The `asyncio.Timeout` around an async handler. `interrupt()` triggers it to cancel the handler.
     """
 
     dependencies: Dependencies
@@ -142,9 +142,9 @@ class RpcContext:
         return caller
 
     def authorize_instance(self, verb: Verb, name: InstanceName) -> str:
-        """Authorize a lifecycle request, and return the name of the user whose instance it may affect.
+        """Authorize a request to act on an instance, and return the user name under which to look it up.
 
-        That is the caller, unless the caller has `all-creators` and the instance is someone else's.
+        This is the caller's name or, for a caller with the `all-creators` permission, the instance's creator.
         """
         subject = self.authorize(verb, name.namespace, name.id).subject
         found = self.dependencies.store.instance(name)

@@ -1,8 +1,8 @@
 """Signal handling for `kagent-apply serve`.
 
 During startup, SIGTERM and SIGINT exit immediately, because the main thread may be blocked in a library call
-and there are no requests to drain. Afterwards, the first signal starts a drain and a second one exits.
-Exiting abruptly is safe because all stored state must survive SIGKILL anyway.
+and there are no requests to drain. Afterwards, the first signal starts a drain and a second one exits. An
+abrupt exit is safe, because the stored state is designed to survive even SIGKILL.
 
 Keep this module's imports light: the handlers are installed before the rest of the server is loaded.
 """
@@ -27,7 +27,7 @@ _LOGGER: Final = logging.getLogger(__name__)
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 _DUPLICATE_SIGNAL_SECONDS: Final = 1.0
-"""Signals this close together count as one, since some supervisors signal both a process and its group."""
+"""Signals within this many seconds count as one: some process managers signal a process and its group."""
 
 _EXIT_GRACE_SECONDS: Final = 0.5
 
@@ -68,8 +68,8 @@ class SignalQueue:
 def capture_signals() -> Iterator[SignalQueue]:
     """Capture SIGTERM, SIGINT and SIGHUP during the block. Must be called from the main thread.
 
-    Signals are read through `signal.set_wakeup_fd`. Blocking them with a signal mask would also block them in
-    the local backend's actors, because child processes inherit the mask.
+    Signals are read through `signal.set_wakeup_fd`. A signal mask is not used, because local agent processes
+    would inherit the mask and never receive these signals.
     """
     signals = SignalQueue()
     reader, writer = os.pipe()

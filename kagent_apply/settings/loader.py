@@ -150,7 +150,7 @@ def _read_flags(values: Mapping[str, Any]) -> Layer:
 
 
 def _read_environment(environment: Mapping[str, str]) -> Layer:
-    """Read settings from variables. Empty ones are skipped, because Helm charts use them to mean unset."""
+    """Read settings from environment variables. Skip empty ones, which Helm charts use to mean "unset"."""
     variables = {name: f"{ENV_PREFIX}{name.upper()}" for name in SETTING_NAMES}
     return {
         name: RawValue(environment[it], f"`{it}`") for name, it in variables.items() if environment.get(it)
@@ -223,7 +223,7 @@ def _read_node(node: yaml.Node) -> Any:
 
 
 def _check_exposure(settings: Settings) -> Iterator[ConfigError]:
-    """Require TLS, authentication and isolated actors if other machines can reach the server."""
+    """Require TLS, authentication and Substrate's sandboxes if other machines can reach the server."""
     for name in ("listen", "http_listen", "tools_listen"):
         if not is_loopback_address(getattr(settings, name)):
             # The first exposed address has the strictest requirements.

@@ -154,7 +154,9 @@ class Settings(BaseModel):
     kubeconfig: Path | None = _cluster(None, "FILE", "Default: the Pod's service account, then $KUBECONFIG.")
     namespaces: Namespaces = _cluster((), "NAME,…", "Namespaces to serve. Default: all.")
     exclusive_namespaces: Namespaces = _cluster(
-        (), "NAME,…", "Namespaces that no other service uses, for garbage collection."
+        (),
+        "NAME,…",
+        "Namespaces that no other deployment uses. Unknown agents' unused ActorTemplates are deleted there.",
     )
     cluster_writes: Literal["all", "status", "nothing"] = _cluster(
         "all", "WHAT", "What to write: `nothing`, `status`, or `all` (status and garbage collection)."
@@ -241,9 +243,9 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
 
 
 def select_project(settings: Settings) -> Settings:
-    """Return `settings` with `root` set, if `repo` names a project below the top of a local repository.
+    """Return `settings` with `root` set to the project's directory, if `repo` is a project inside a clone.
 
-    The default, `.`, selects the whole repository from any of its directories.
+    The default `repo`, `.`, selects the whole repository, even if the current directory is a project.
     """
     path = Path(settings.repo)
     if settings.root or settings.repo == "." or not os.path.isfile(path / CONFIG_FILE):  # noqa: PTH113

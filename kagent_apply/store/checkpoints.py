@@ -68,7 +68,7 @@ class CheckpointStore:
     def begin(
         self, checkpoint: Checkpoint, request_id: str, before: Instance, after: Instance, lease: LeaseRequest
     ) -> Instance | None:
-        """Insert an unfinished checkpoint, and store `after`, which marks its instance as busy.
+        """Insert an unfinished checkpoint, and replace the instance `before` with `after`, its busy version.
 
         Return the stored instance. Return None if the instance was modified since `before` was read, or if a
         concurrent request used the same `request_id`. Raise TaskOpenError or TooManyCheckpointsError.
@@ -122,7 +122,7 @@ class CheckpointStore:
         return self._all(query.order_by(CHECKPOINT.c.id).limit(page.limit + 1))
 
     def mark_deleting(self, checkpoint: Checkpoint) -> bool:
-        """Hide a checkpoint from clients and drop its link to the tasks. Return False if it is not READY."""
+        """Hide a checkpoint from clients and release its history. Return False if it was not READY."""
 
         def write(connection: Connection) -> bool:
             statement = _update(checkpoint).where(_READY).values(state=CheckpointState.DELETING.value)
@@ -134,15 +134,15 @@ class CheckpointStore:
         return self.database.write(write)
 
     def list_garbage(self, checkpoint_id: str = "") -> Sequence[Checkpoint]:
-        """List deleted and failed checkpoints whose snapshots no fork needs, optionally by ID."""
+        """List the deleted and failed checkpoints whose snapshots can be removed, as no fork uses them."""
         query = _SELECT.where(_DELETING, ~_HAS_FORKS)
         return self._all(query.where(CHECKPOINT.c.id == checkpoint_id) if checkpoint_id else query)
 
     def mark_deleted(self, checkpoint: Checkpoint, grace_seconds: float) -> None:
         """Record that a checkpoint's snapshots are gone, and delete its revision if nothing else uses it.
 
-        A checkpoint that failed less than `grace_seconds` ago is left unchanged, so that `list_garbage`
-        returns it again.
+        A checkpoint that failed less than `grace_seconds` ago is left unchanged. Its snapshots are then
+        deleted again later, in case a delayed request has created one.
         """
 
         def write(connection: Connection) -> None:
@@ -179,7 +179,7 @@ def publish_or_discard(connection: Connection, instance_id: str) -> None:
 
 
 def attach_fork(connection: Connection, fork: Instance) -> None:
-    """Give a new fork its checkpoint's history, and lock the checkpoint until the transaction ends.
+    """Let a new fork inherit its checkpoint's conversation. Lock the checkpoint until the transaction ends.
 
     Raises:
         CheckpointGoneError: The checkpoint is not READY.

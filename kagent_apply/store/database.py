@@ -76,7 +76,7 @@ def to_store_error(error: Exception, *, writing: bool) -> StoreError:
         return cause
     code = getattr(cause or error, "sqlite_errorname", None) or getattr(cause, "sqlstate", None)
     if code in _DISK_PROBLEMS:
-        return StoreFullError(_DISK_PROBLEMS[code], "free space on the database's volume, then retry")
+        return StoreFullError(_DISK_PROBLEMS[code], "free up space on the database's volume, then retry")
     if isinstance(error, PoolTimeoutError):
         return StoreUnavailableError("timed out waiting for a free database connection")
     if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)) or code == _READ_ONLY:

@@ -1,8 +1,8 @@
 """Share conversation history between an instance, its checkpoints and its forks without copying tasks.
 
-A task always belongs to the instance that ran it. A checkpoint or fork has one `history_reference` row for
-each instance that it inherits tasks from. The row holds the primary key of the last inherited task. Task keys
-increase over time, so inherited tasks sort before a fork's own.
+A task always belongs to the instance that ran it. A checkpoint or fork refers to inherited tasks through
+`history_reference` rows, one per source instance. The row holds the primary key of the last inherited task.
+Task keys increase over time, so inherited tasks sort before a fork's own.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def inherit(connection: Connection, owner: str, source: str) -> None:
 
 
 def release(connection: Connection, owner: str) -> None:
-    """Drop the history of a deleted instance or checkpoint, keeping the tasks that others still refer to."""
+    """Delete the tasks of a deleted instance or checkpoint, except those that another one still uses."""
     connection.execute(_DELETE_UNREFERENCED, {"instance_id": owner})
     references = connection.execute(_DELETE_REFERENCES, {"owner_id": owner}).all()
     # Without the lock, two concurrent deletions could each see the other's reference, and neither would

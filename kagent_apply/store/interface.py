@@ -1,4 +1,4 @@
-"""The store's errors and lease requests, importable without loading SQLAlchemy."""
+"""The store's exception classes and `LeaseRequest`, which can be imported without loading SQLAlchemy."""
 
 from __future__ import annotations
 

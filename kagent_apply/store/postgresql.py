@@ -41,7 +41,7 @@ _SESSION_SETTINGS: Final = {
 
 _RESPONSE_TIMEOUT: Final = 15.0
 _MIGRATION_RESPONSE_TIMEOUT: Final = 75.0
-"""Client-side timeouts in seconds. They exceed the server's timeouts, which give better errors."""
+"""Client-side timeouts in seconds. They are longer than the server's, so its clearer errors come first."""
 
 _MIGRATION_LOCK: Final = 0x6B61_6765_6E74
 """ID of the advisory lock that serializes migrations ("kagent" in ASCII)."""
@@ -173,7 +173,7 @@ class _ResponseTimeoutError(Exception):
 def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[Any, Any, T]:
     """Wrap psycopg's I/O generator so that it raises if the socket is still idle at `deadline`.
 
-    psycopg periodically sends 0 to the generator while it waits, which lets this check the time.
+    While the socket is idle, psycopg periodically sends 0 to the generator. The wrapper then checks the time.
     """
     try:
         wanted = next(gen)

@@ -1,4 +1,4 @@
-"""SQL statements that write instances and their revisions, and that maintain and query `listing`.
+"""SQL statements that write instances and revisions, and that list instances through the `listing` table.
 
 The `listing` table contains one sorted list of instance IDs for each combination of namespace, creator and
 label. A page of results is a range scan over one list.
@@ -86,7 +86,7 @@ _LEASE_COLUMNS: Final[dict[str, Any]] = {
     "holder": bindparam("holder"),
     "held_until": Now() + bindparam("seconds", type_=SECONDS),
 }
-"""The column values that set a lease. If `holder` is null, `held_until` is the time of release."""
+"""The SQL values for a lease's columns. A released lease has a null `holder`, and `held_until` set to now."""
 
 _SAME_VERSION: Final = (
     INSTANCE.c.id == bindparam("same_id"),
@@ -116,9 +116,9 @@ _REPLACE: Final = (
     )
 )
 _TOMBSTONE: Final = _REPLACE.values({INSTANCE.c.revision_key: None})
-"""The update for a deleted instance: `_REPLACE`, plus clearing `revision_key`.
+"""The UPDATE that marks an instance as deleted. Unlike `_REPLACE`, it also clears `revision_key`.
 
-Other updates omit that column to avoid rewriting its index.
+Other updates leave `revision_key` out, so that the database need not rewrite the column's index.
 """
 
 _RENEW: Final = (
@@ -191,7 +191,7 @@ def _lease_values(lease_request: LeaseRequest | None) -> dict[str, Any]:
 
 
 _SHORT_LIST_SIZE: Final = 1000
-"""A list filter is considered cheap to scan if at most this many matching instances remain."""
+"""A filter on instances is cheap to scan if it has at most this many matches after the previous page."""
 
 _DELETE_LISTING: Final = delete(LISTING).where(
     LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
@@ -236,8 +236,8 @@ def list_instances(
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
     """Order a list request's filters so that those matching few instances come first.
 
-    Each of `keys` stands for one filter, such as a label. The query scans the matches of the first filter,
-    so it is faster if there are few.
+    Each of `keys` stands for one filter, such as a label. The query scans every instance that matches the
+    first filter, so the most selective filter should come first.
     """
     if len(keys) == 1:
         return keys
@@ -342,7 +342,7 @@ def lock_between_turns(connection: Connection, instance: Instance) -> bool:
 def switch_revision(
     connection: Connection, before: Instance, after: Instance, revision: PreparedRevision, lease: LeaseRequest
 ) -> Instance | None:
-    """Replace an instance and its revision. Return None on conflict. Raise TaskOpenError during a turn."""
+    """Update an instance to a new revision. Return None on conflict. Raise TaskOpenError during a task."""
     if not lock_between_turns(connection, before):
         return None
     ensure_revision(connection, revision)

@@ -63,7 +63,7 @@ _UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
 
 
 JSON_VALUE: Final = JSON(none_as_null=True)
-"""JSON is stored as escaped ASCII, so it can contain characters that text columns cannot."""
+"""A JSON column. Values are escaped to ASCII, so they can hold characters that text columns reject."""
 
 DIGEST: Final = LargeBinary()
 COUNT: Final = BigInteger()
@@ -183,7 +183,7 @@ PREPARED_SKILL: Final = Table(
     Column("digest", PlainText, primary_key=True),
     Column("archive", LargeBinary, nullable=False),
 )
-"""The skills of each revision, so that instances do not depend on Git or the skills' sources."""
+"""The skill archives of each revision, stored so that instances need not fetch them from their sources."""
 
 INSTANCE: Final = Table(
     "instance",
@@ -220,8 +220,8 @@ INSTANCE: Final = Table(
 
 `held_until` is when the operation's lease expires or was released.
 
-`active_at` is used to find idle actors: no running actor was last used before this time. It is null if no
-actor is running. `suspending_until` is when a replica's lease for suspending idle actors expires.
+`active_at` helps to find idle actors: every running actor has been used at or after this time. It is null if
+no actor is running. `suspending_until` is when a replica's lease for suspending idle actors expires.
 """
 
 Index(
@@ -250,7 +250,7 @@ LISTING: Final = Table(
     Column("instance", PlainText, primary_key=True),
     sqlite_with_rowid=False,
 )
-"""An index of non-deleted instances by `listing_key`."""
+"""An index for listing instances. Each row pairs a filter (see `listing_key`) with a matching instance."""
 
 SHARE: Final = Table(
     "share",
@@ -321,7 +321,7 @@ CHECKPOINT: Final = Table(
     Column("created_at", UtcTime, nullable=False),
     Column("failed_at", SECONDS),
 )
-"""All checkpoints. A deleted one keeps its row, with a null `revision_key` once its snapshots are gone."""
+"""All checkpoints, including deleted ones. `revision_key` becomes null once the snapshots are deleted."""
 
 HISTORY_REFERENCE: Final = Table(
     "history_reference",
@@ -330,7 +330,7 @@ HISTORY_REFERENCE: Final = Table(
     Column("instance", PlainText, primary_key=True, index=True),
     Column("last_task", COUNT, nullable=False),
 )
-"""Inherited history: the checkpoint or fork `owner` has the tasks of `instance` up to the key `last_task`."""
+"""Each row says that `owner`, a checkpoint or fork, inherits the tasks of `instance` up to `last_task`."""
 
 
 def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
@@ -343,7 +343,7 @@ def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes
 
 
 def request_key(creator: str, namespace: str, request_id: str) -> bytes:
-    """Return the key that makes a `request_id` unique per creator and namespace."""
+    """Return the database key for a `request_id`, which must be unique per creator and namespace."""
     return _digest("request", creator, namespace, request_id)
 
 
@@ -422,7 +422,7 @@ def pinned_revision_key(instance: Instance) -> bytes | None:
 
 
 def read_instance(row: RowMapping) -> Instance:
-    """Build an instance from a row of `SELECT_INSTANCE`, which also says if the lease has expired."""
+    """Build an instance, including whether its lease has expired, from a row of `SELECT_INSTANCE`."""
     return Instance(
         id=row["id"],
         agent=read_agent(row),

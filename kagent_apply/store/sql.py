@@ -51,7 +51,7 @@ _URL_HINT: Final = (
 )
 
 _LIVE: Final = INSTANCE.c.revision_key.is_not(None)
-"""Excludes deleted instances by using an index."""
+"""An SQL condition that excludes deleted instances. It tests `revision_key`, which is indexed."""
 _BUSY: Final = INSTANCE.c.operation.is_not(None)
 _COUNT: Final = func.count().label("total")
 _BY_NAME: Final = SELECT_INSTANCE.filter_by(id=bindparam("id"), namespace=bindparam("namespace"))
@@ -89,7 +89,7 @@ def open_store(url: str) -> SqlStore:
 
 
 def check_store(url: str, scratch: Path) -> None:
-    """Check that `open_store` would succeed, without changing anything. Copy a SQLite file to `scratch`."""
+    """Check that `open_store` would succeed, changing nothing. SQLite is tested on a copy in `scratch`."""
     if url.startswith(_POSTGRESQL):
         from kagent_apply.store.postgresql import parse_url, run_migrations
 
@@ -137,8 +137,8 @@ class SqlStore:
 
         Returns the stored instance, or None if the stored version no longer matches `before`. If the new
         state is DELETED, this also removes the instance's shares, and its tasks and revision unless another
-        instance or a checkpoint uses them. If a CHECKPOINT operation ends, it publishes or discards the
-        checkpoint.
+        instance or a checkpoint uses them. If this ends a CHECKPOINT operation, the checkpoint becomes READY,
+        or is discarded if snapshots are missing.
         """
         if after.status.state is State.DELETED:
             return self.database.write(
@@ -154,7 +154,7 @@ class SqlStore:
     def switch_revision(
         self, before: Instance, after: Instance, revision: PreparedRevision, lease_request: LeaseRequest
     ) -> Instance | None:
-        """Do the same as `replace`, but also store `revision` and make it the instance's revision.
+        """Update an instance by compare-and-swap like `replace`, and also store and switch to `revision`.
 
         Raises:
             TaskOpenError: A task of the instance is running or waiting for input.
@@ -247,7 +247,7 @@ class SqlStore:
         return read_shares(self._read(query))
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
-        """Delete a share owned by `creator`. Return False if there is no such share."""
+        """Delete a share of one of `creator`'s instances. Return False if there is no such share."""
         return self._write(delete(SHARE).filter_by(id=name.id, namespace=name.namespace, creator=creator)) > 0
 
     def share(self, digest: bytes) -> Share | None:

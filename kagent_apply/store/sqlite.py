@@ -35,16 +35,16 @@ _PRAGMAS: Final = (
     "trusted_schema = OFF",
     "wal_autocheckpoint = 4000",
 )
-"""Every commit is synced to disk, and WAL mode lets reads run during writes.
+"""SQLite settings that sync every commit to disk, and enable WAL mode so that reads run during writes.
 
-The log is checkpointed at 16 MB, so frequently changed pages are copied less often.
+The WAL is copied to the database only when it reaches 16 MB, so often-changed pages are copied less often.
 """
 
 
 _Batch = Sequence[BatchItem[Work[Any]]]
 
 _MAX_BATCH_SIZE: Final = 128
-"""Maximum number of writes per commit, which limits the latency of the first write."""
+"""The most writes per commit. Each write waits for its whole batch, so larger batches add latency."""
 
 
 class GroupCommit:
@@ -147,8 +147,8 @@ class SQLiteDatabase:
 def open_sqlite(path: Path) -> SQLiteDatabase:
     """Open or create a database file and run pending migrations.
 
-    New files are accessible only to their owner. Only one server can have the file open, so any leases in
-    it were left by a server that has exited, and are released.
+    New files are accessible only to their owner. All leases in the file are released: only one server can
+    have it open, so the server that held them has exited.
 
     Raises:
         StoreOpenError: The file is locked, corrupt or not writable.

@@ -39,7 +39,7 @@ _WAITING_STATES: Final = (6, 8)
 
 
 class Stop(StrEnum):
-    """Why an open task must stop."""
+    """The reason why an unfinished task must stop."""
 
     CANCELED = "canceled"
     DRAINED = "drained"
@@ -116,7 +116,7 @@ class NewTask:
 
 @dataclass(frozen=True, slots=True)
 class MemberTask:
-    """An open task and the instance's actor that runs it."""
+    """An unfinished task, with the instance and actor that run it."""
 
     instance: Instance
     path: str
@@ -125,7 +125,7 @@ class MemberTask:
 
 _OPEN: Final = TASK.c.ended_at.is_(None)
 _WAITING: Final = or_(*(TASK.c.state == state for state in _WAITING_STATES)) & TASK.c.stop.is_(None)
-"""Matches a task that is waiting for the user. It has no lease, and `held_until` is when it paused."""
+"""An SQL condition for tasks that wait for user input. They have no lease; `held_until` is the pause time."""
 _HELD: Final = _OPEN & (TASK.c.holder == bindparam("owner"))
 _BY_KEY: Final = TASK.c.key == bindparam("task_key")
 _IN_KEYS: Final = TASK.c.key.in_(bindparam("keys", expanding=True))
@@ -263,7 +263,7 @@ class TaskStore:
         return [data for (data,) in self._read(_EVENTS, task_key=key, after=after, limit=limit)]
 
     def children(self, task: StoredTask) -> list[StoredTask]:
-        """Return the tasks that a task gave to its Dedicated agents, oldest first."""
+        """Return the tasks that `task` delegated to Dedicated sub-agents, oldest first."""
         owner = select(TASK.c.instance).where(TASK.c.key == task.key).correlate(None).scalar_subquery()
         query = _SELECT.where(TASK.c.instance == owner, TASK.c.parent == task.id).order_by(TASK.c.key)
         return [StoredTask(*row) for row in self._read(query)]
@@ -318,7 +318,7 @@ class TaskStore:
         return self.database.write(write)
 
     def pause(self, holder: str, event: Event, status: Status) -> bool:
-        """Store the event with which a task asks for input, and release the task's lease.
+        """Store the event that pauses a task for user input, and release the task's lease.
 
         Return False if `holder` no longer has the lease.
         """
@@ -335,7 +335,7 @@ class TaskStore:
     def answer(
         self, instance_id: str, event: Event, status: Status, lease: LeaseRequest
     ) -> bool | LifecycleStatus:
-        """Store the event that continues a waiting task, and lease the task.
+        """Store the user's answer to a waiting task as an event, and acquire the task's lease.
 
         Return False if another answer or a cancellation came first. If the instance is not accepting
         messages, return its status.
@@ -366,7 +366,7 @@ class TaskStore:
         self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
 
     def cancel(self, key: int) -> None:
-        """Record a cancellation request for the replica that is running the task."""
+        """Record that a task should be canceled. The replica that runs the task will see this and stop it."""
         self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
 
     def drain(self, instance_id: str) -> bool:
@@ -524,7 +524,7 @@ def _request_stop(connection: Connection, keys: Sequence[int], stop: Stop) -> No
 
 
 def _seconds_idle(connection: Connection, instance_id: str) -> dict[str, float]:
-    """Lock an instance and return the time since each actor's last task or lifecycle operation."""
+    """Lock an instance, and return each actor's idle time: the seconds since its last task or operation."""
     instance = {"instance_id": instance_id}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
     now = connection.execute(select(Now())).scalar_one()

@@ -17,7 +17,7 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"
-"""Passes the probe port to a process. Local processes cannot all use the image's fixed port."""
+"""The variable that tells a process its readiness port. Local processes cannot share one fixed port."""
 
 _CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 _DEFAULT_READY_SECONDS: Final = 30
@@ -47,7 +47,7 @@ _NETWORK_VARIABLES: Final = re.compile(r"(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DI
 _TRACING_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_SDK_DISABLED")
 
 _ENDPOINT_VARIABLES: Final = re.compile(r"(?!KAGENT_).*_BASE_URL|AWS_ENDPOINT_URL.*")
-"""Variables with which a provider's SDK would send its key to a host that the ModelConfig does not name."""
+"""Variables that could make a provider's SDK send its API key to a host that is not in the ModelConfig."""
 
 _RUNTIME: Final = (sys.executable, "-P", "-m", "kagent_runtime")
 
@@ -102,8 +102,8 @@ class Container:
 def read_container(manifest: bytes) -> Container:
     """Read the container of an ActorTemplate in any Substrate API version.
 
-    A variable that refers to a Secret gets a placeholder. A variable that points into a `systemInfo` volume
-    is omitted, because local processes lack those volumes, and a missing CA bundle would break TLS.
+    A variable that refers to a Secret gets a placeholder. A variable that names a file in one of Substrate's
+    `systemInfo` volumes, such as a CA bundle, is omitted, because the file does not exist on this machine.
 
     Raises:
         DriverRejectedError: The manifest is invalid, or has several containers.
@@ -208,8 +208,8 @@ class Workspace:
 def find_unsafe_variables(container: Container, command: Command) -> tuple[str, ...]:
     """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
 
-    For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable that `command`
-    overrides is not reported, because the ActorTemplate's value never reaches the process.
+    For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable is not reported if
+    `command` sets it too, because the process then gets the value from `command`.
     """
     patterns = [_UNSAFE_VARIABLES]
     if command.arguments == _RUNTIME:

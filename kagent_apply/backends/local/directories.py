@@ -35,12 +35,12 @@ _LOCK_POLL_SECONDS: Final = 0.02
 
 
 class Directories:
-    """The files of all actors and snapshots. Methods raise OSError, and changes are durable on return.
+    """The files of all actors and snapshots. Methods flush their changes to disk, and raise OSError.
 
     The caller must not change one actor from two threads at once.
 
     Attributes:
-        id: Distinguishes this directory from those of other servers that use the same store.
+        id: Identifies this directory, because servers that share a database each have their own.
         lock: The descriptor that locks `root`. A child process that inherits it shares the lock.
     """
 
@@ -81,7 +81,7 @@ class Directories:
         return scratch
 
     def read_actor(self, name: ActorName) -> Actor | None:
-        """Read an actor, or return None if it does not exist. Its state is always SUSPENDED."""
+        """Read an actor, or return None if it does not exist. The state is always given as SUSPENDED."""
         try:
             record = json.loads((self._actor(name) / "actor.json").read_bytes())
         except FileNotFoundError:
@@ -153,7 +153,7 @@ class Directories:
 
     @contextmanager
     def _publish(self, target: Path) -> Iterator[Path]:
-        """Yield an empty directory, and rename it to `target` if the block succeeds."""
+        """Yield an empty directory, and rename it to `target` if the `with` block succeeds."""
         draft = self.root / "tmp" / uuid.uuid4().hex
         draft.mkdir(mode=0o700)
         try:
@@ -231,8 +231,8 @@ def _checksum(root: Path) -> str:
 def remove_directory(directory: Path) -> None:
     """Remove a directory tree if it exists, without following symbolic links.
 
-    Unlike `shutil.rmtree`, this handles unreadable directories and any nesting depth. It moves subdirectories
-    up to the root instead of recursing.
+    Unlike `shutil.rmtree`, this handles unreadable directories and any nesting depth. Instead of recursing,
+    it moves each nested directory up into `directory` and empties it there.
     """
     if directory.is_symlink() or directory.is_file():
         directory.unlink()

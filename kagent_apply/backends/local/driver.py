@@ -1,7 +1,7 @@
-"""The local backend: a driver whose actors are directories and, while they run, processes.
+"""The local backend, which runs actors (agents' sandboxes) as ordinary processes on this machine.
 
-Only an actor's identity and data are stored. It is RUNNING while it has a process, and SUSPENDED otherwise,
-so after a crash or a restart of the server the next message starts it again from its data directory.
+Only an actor's identity and data are stored. An actor is RUNNING while it has a process, and SUSPENDED
+otherwise. After a crash or a server restart, the next message starts the actor again from its data directory.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ The value is `echo` for the echo agent, or `local` for kagent-runtime.
 Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
 """A callback that returns environment overrides for one sandbox of a revision.
 
-It receives the sandbox's `PreparedMember` and current variables, including any credentials.
+The arguments are the sandbox's description and its environment so far, including any credentials.
 """
 
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
@@ -70,7 +70,7 @@ class Runner(Protocol):
         """Return whether an actor was started and has not exited."""
 
     def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
-        """Start an actor if needed, and return its route once it is ready, or None if it crashed."""
+        """Start an actor if needed. Return its address once it is ready, or None if it crashed."""
 
     def stop(self, name: ActorName, deadline: Deadline) -> None:
         """Stop an actor if it is running."""
@@ -124,7 +124,7 @@ def _read_commands(path: Path) -> Commands:
 
 
 class LocalDriver:
-    """Runs actors on this machine through the same interface as Substrate's drivers, for any target."""
+    """Runs actors on this machine, for any Substrate API version, through the `ActorDriver` interface."""
 
     def __init__(self, directories: Directories, runner: Runner, options: LocalOptions) -> None:
         self._directories, self._runner, self._options = directories, runner, options
@@ -171,20 +171,20 @@ class LocalDriver:
             return found or self._directories.create_actor(name, member.actor_template, None)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Record the ActorTemplate that `resume` will start. Egress rules are not enforced locally."""
+        """Remember the ActorTemplate for a later `resume` call. Egress rules are not enforced locally."""
         with self._lock(actor.name, timeout):
             self._require(actor)
             self._members[actor.name] = member
         return actor
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Start an actor from the template that `restrict` recorded. Return it as RUNNING or CRASHED."""
+        """Start an actor from the template last passed to `restrict`. Return it as RUNNING or CRASHED."""
         self._require(actor)
         route = self._start(actor, self._members[actor.name], timeout)
         return replace(actor, state=ActorState.RUNNING if route else ActorState.CRASHED)
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start an actor if needed. Return `(route, False)`: a local actor never loses state in a crash."""
+        """Start an actor if needed. Return its address, and False to show that no state was lost."""
         if route := self._start(actor, member, timeout):
             return route, False
         hint = f"read `{self._directories.log(actor.name)}` on the server"
@@ -279,7 +279,7 @@ class LocalDriver:
     def _container(self, namespace: str, member: PreparedMember) -> Container:
         """Return a sandbox's container, with its credentials and other local settings in its environment.
 
-        Substrate would add the credentials to outgoing requests, but the local backend cannot. Raise
+        Unlike Substrate, the local backend cannot inject credentials into outgoing requests. Raise
         DriverRejectedError if the sandbox runs on kagent-runtime and a required Secret key was not supplied.
         """
         container, options = read_container(member.manifest), self._options
@@ -360,7 +360,7 @@ class LocalRevisions:
 
 @dataclass(slots=True)
 class Preview:
-    """Serves the single, uncommitted revision of `kagent-apply run`, which a reload can replace."""
+    """Serves the one revision that `kagent-apply run` compiled from the working tree, until a `/reload`."""
 
     revision: PreparedRevision
     overrides: Overrides

@@ -22,11 +22,11 @@ from kagent_runtime.server import CARD_VARIABLE, abort, create_server, read_head
 from kagent_runtime.tasks import Actor
 
 _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
-"""Leaves room for the file name within the Unix socket path limit on Linux and macOS."""
+"""The longest directory path for the socket. Linux and macOS limit the length of a Unix socket's path."""
 
 
 class EchoRunner:
-    """A `Runner` that starts no processes. One A2A server in this process echoes for all actors.
+    """A `Runner` that starts no processes. One in-process A2A server echoes the messages sent to any actor.
 
     A request header selects the actor. The server's Unix socket is in the local backend's directory, or in a
     temporary directory if the path would exceed the length limit for sockets.

@@ -27,7 +27,7 @@ _PORTABLE_OPTIONS: Final = {"model", *(option.key for option in OPTIONS if optio
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A URL that replaces an MCP server's. It gets that server's Secrets only if `keeps_secrets` is true."""
+    """A replacement URL for an MCP server. With `keeps_secrets`, the server's Secrets are sent there too."""
 
     url: str
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -123,7 +123,7 @@ def walk_agents(agent: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _add_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) -> None:
-    """Add the skills from `--skill` to the top agent's configuration, unless an agent already has them."""
+    """Add each `--skill` skill to the top agent's configuration, unless one of `agents` already has it."""
     known = {
         f"sha256:{it['sha256']}"
         for agent in agents

@@ -52,7 +52,7 @@ _MAX_UNANSWERED_PROBES: Final = 6
 """A ready process is killed if it ignores this many probes in a row, sent `_LIVENESS_SECONDS` apart."""
 
 _PORTS: Final = range(12_000, 30_000)
-"""Ports for actors. They are below the ephemeral range, so the kernel never gives one to another socket."""
+"""Ports for actors. They are below the ephemeral range, so outgoing connections never occupy them."""
 
 
 @dataclass(slots=True)
@@ -69,7 +69,7 @@ class _Process:
     is_stopping: bool = False
 
     def report_crash(self, cause: str) -> None:
-        """Log why the process ended. Its output may contain secrets, so only name the log file."""
+        """Log why the process ended and where its log file is. Omit its output, which may hold secrets."""
         fields = {"namespace": self.actor.atespace, "actor": self.actor.name, "how": cause, "log": self.log}
         _LOGGER.warning("an agent's process exited unexpectedly or failed its readiness probe", extra=fields)
 
@@ -93,7 +93,7 @@ def _launch_supervisor(
 class StdioProcess:
     """A command whose stdin and stdout are the socket `stream`, and whose stderr is appended to `log`.
 
-    It has its own supervisor, which stops it and its descendants even if this process is killed.
+    A separate supervisor process stops the command and its descendants, even if kagent-apply is killed.
     """
 
     def __init__(self, command: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
@@ -106,7 +106,7 @@ class StdioProcess:
         self.stream.sendall(json.dumps(launch).encode() + b"\n")
 
     def wait(self) -> str:
-        """Return why the process ended. Call this once it has closed `stream`."""
+        """Return why the process ended. Call this only after the process has closed its end of `stream`."""
         self._link.settimeout(GRACE_SECONDS)
         with contextlib.suppress(OSError, ValueError), self._link.makefile("rb") as lines:
             return str(json.loads(lines.readline())["how"])
@@ -119,9 +119,9 @@ class StdioProcess:
 
 
 class _Supervisor:
-    """Starts the supervisor, sends it requests, and sets `ended` on each process that exits.
+    """Starts the supervisor process, sends it requests, and records each actor exit that it reports.
 
-    The supervisor inherits the descriptor `lock`, so no new server can start until all actors have exited.
+    The supervisor holds the state directory's `lock`, so a new server waits until all actors have exited.
     """
 
     def __init__(self, lock: int, inherited: Mapping[str, str]) -> None:
@@ -134,7 +134,7 @@ class _Supervisor:
         self._reader.start()
 
     def start(self, process: _Process, preload: str, **launch: Any) -> None:
-        """Ask for a process to be started. `kagent_apply.backends.local.supervisor` describes the options."""
+        """Ask the supervisor to start a process. See the `supervisor` module for the options."""
         self._running[process.id] = process
         stream, child_end = socket.socketpair()
         with child_end:
@@ -145,7 +145,7 @@ class _Supervisor:
             self._end(process.id, "the process supervisor exited")
 
     def stop(self, process: _Process, grace: float) -> None:
-        """Ask for SIGTERM to be sent to a process group, followed by SIGKILL after `grace` seconds."""
+        """Ask the supervisor to send SIGTERM to a process group, and SIGKILL after `grace` seconds."""
         process.is_stopping = True
         self._send({"stop": process.id, "grace": grace})
 
@@ -195,7 +195,7 @@ class ProcessRunner:
         self._is_closed = False
 
     def uses_runtime(self, container: Container) -> bool:
-        """Return whether the user configured no command for the container's image."""
+        """Return True if the image has no configured local command, so kagent-runtime runs instead."""
         return find_command(self._commands, container.image) is None
 
     def is_running(self, name: ActorName) -> bool:
@@ -253,7 +253,7 @@ class ProcessRunner:
             raise DriverUnavailableError("the local backend is shutting down", "retry the request")
 
     def _spawn(self, name: ActorName, container: Container) -> _Process:
-        """Start an actor's process. This is the only method that starts one."""
+        """Start an actor's process."""
         command = find_command(self._commands, container.image) or runtime_command(self._inherited)
         if unsafe := find_unsafe_variables(container, command):
             _LOGGER.warning(

@@ -10,8 +10,8 @@ from the attached socket. With `"stdio": true` in that line, the rest of the str
 
 OUTLINE is an agent's configuration without its private values. If it is not empty, the supervisor first
 imports the modules that the agent needs, and the child runs kagent-runtime directly instead of executing the
-command. That saves most of the startup time. Actors inherit the supervisor's memory, so the supervisor never
-reads an environment that contains Secrets.
+command. That saves most of the startup time. Only the child reads the actor's environment: any Secret in the
+supervisor's memory would be copied into every later fork.
 
 When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
 all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
@@ -54,7 +54,7 @@ The supervisor uses it to recognize descendants that have left the actor's proce
 _READ_BYTES: Final = 1 << 16
 _SERVER_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _STATUS: Final = 3
-"""The descriptor on which a child reports that its command cannot be started."""
+"""The file descriptor through which a forked child tells the supervisor that its command failed to start."""
 
 _PR_SET_PDEATHSIG: Final = 1
 
@@ -185,7 +185,7 @@ def _preload(outline: str) -> bool:
 
 
 def _run_child(run: str, parent: int, files: tuple[int, int, int], is_preloaded: bool) -> NoReturn:
-    """Turn a fork of the supervisor into the requested process."""
+    """Run the requested command, or the preloaded kagent-runtime, in a newly forked child process."""
     launch, output, status = files
     code = 1
     try:
@@ -260,9 +260,9 @@ def become_subreaper() -> None:
 def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
     """Kill the processes that exited actors left behind, and return whether there were any.
 
-    Running actors are spared: `leaders` has the PIDs of their main processes, and `runs` has the
-    `KAGENT_EMBEDDED_RUN` environment values that mark their descendants. Call this again after the killed
-    processes exit, because their children then become children of the supervisor.
+    Running actors are spared. `leaders` has the PIDs of their main processes. Their descendants are
+    recognized by a `KAGENT_EMBEDDED_RUN` environment variable whose value is in `runs`. Call this again after
+    the killed processes exit, because their children then become children of the supervisor.
     """
     orphans = [pid for pid in _children() if pid not in leaders and not _belongs_to_run(pid, runs)]
     for pid in orphans:

@@ -42,25 +42,25 @@ _WAIT_ONLY_STATES: Final = frozenset({ActorState.PAUSING, ActorState.REVERTING})
 _POOL_IS_FULL: Final = re.compile("no worker has room|no free workers", re.IGNORECASE)
 """The error texts with which Substrate 1.0 and `ate.dev/v1alpha1` report a full worker pool.
 
-The text must be matched because their statuses, RESOURCE_EXHAUSTED and FAILED_PRECONDITION, are used for
-other errors too. Substrate 1.0 sends the same text if an ActorTemplate's selector matches no pool.
+The gRPC status alone (RESOURCE_EXHAUSTED or FAILED_PRECONDITION) is not enough, because other errors use it
+too. Substrate 1.0 sends the same text if an ActorTemplate's selector matches no pool.
 """
 
 _TIMEOUT_HINT: Final = (
     "check Substrate's workers and logs; if they need more time, raise `--substrate-timeout`"
 )
 _POOL_HINT: Final = (
-    "retry when a worker is free, or add replicas to the WorkerPool; if it is idle, check that its labels"
-    " match the ActorTemplate's selector and that its workers are large enough"
+    "retry when a worker is free, or add replicas to the WorkerPool; if the pool is idle, check that its"
+    " labels match the ActorTemplate's selector and that its workers are large enough"
 )
 
 PROBE_ATESPACE: Final = "kagent-apply"
-"""The atespace that the API version check reads from. It need not exist."""
+"""The atespace (Substrate namespace) to request when testing the server's API version. It need not exist."""
 
 _IMPLEMENTED_CODES: Final = frozenset(
     {"NOT_FOUND", "PERMISSION_DENIED", "INVALID_ARGUMENT", "FAILED_PRECONDITION"}
 )
-"""Error statuses that show the server implements the method."""
+"""gRPC error statuses that a server returns only if it implements the method that was called."""
 
 
 class Goal(StrEnum):
@@ -74,21 +74,21 @@ FINAL_STATES: Final[Mapping[Goal, frozenset[ActorState]]] = {
     Goal.RUNNING: frozenset({ActorState.RUNNING, ActorState.CRASHED}),
     Goal.SUSPENDED: frozenset({ActorState.SUSPENDED, ActorState.CRASHED}),
 }
-"""States that end a transition. The caller decides how to handle a crashed actor."""
+"""The states in which a resume or suspend is over. The caller decides how to handle a crashed actor."""
 
 TRANSITIONAL_STATES: Final[Mapping[ActorState, Goal]] = {
     ActorState.RESUMING: Goal.RUNNING,
     ActorState.SUSPENDING: Goal.SUSPENDED,
 }
-"""Intermediate states and the goal that each one leads to."""
+"""Maps each in-progress state, such as RESUMING, to the state that the actor is moving to."""
 
 
 def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
     """Choose the RPC that moves an actor towards `goal`, or None to wait.
 
-    Newer Substrate servers refuse to reverse a transition, such as resuming an actor that is being
-    suspended. `rejected` is true after such a refusal. The result is then the RPC that completes the
-    transition (SuspendActor in this example), because the client that started it may have died.
+    Newer Substrate servers refuse to reverse a transition, such as resuming an actor that is being suspended.
+    `rejected` is true after such a refusal. The client that began the suspend may have died, so this function
+    then returns the RPC that completes it (SuspendActor).
     """
     if state in _WAIT_ONLY_STATES:
         return None
@@ -293,8 +293,7 @@ class ControlDriver:
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
         """Resume or suspend an actor, and wait until it reaches the state `goal` or crashes.
 
-        If `actor` is already in that state, confirm the state with Substrate, because `actor` may be out of
-        date.
+        Substrate is asked even if `actor` already shows that state, because `actor` may be out of date.
         """
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline) if actor.state in FINAL_STATES[goal] else actor
@@ -302,7 +301,7 @@ class ControlDriver:
         return Transition(self._transport, self._messages, read_back, goal, deadline).run(found)
 
     def _ensure_atespace(self, name: str, deadline: RetryBudget) -> None:
-        """Create the atespace if needed. If the atespace exists, permission to create it is not required."""
+        """Create an atespace (Substrate namespace) if missing. An existing one needs no create permission."""
         call = self._messages.create_atespace(name)
         reply = call_with_retry(self._transport, call, deadline)
         if not isinstance(reply, StatusError) or reply.code == "ALREADY_EXISTS":

@@ -38,7 +38,7 @@ _DEADLINE_EXCEEDED: Final = "DEADLINE_EXCEEDED"
 AMBIGUOUS_CODES: Final = frozenset(
     {"UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED", "INTERNAL", "UNKNOWN", "CANCELLED"}
 )
-"""Transient statuses that leave it unknown whether the call took effect."""
+"""The gRPC statuses of temporary failures after which the call may or may not have taken effect."""
 
 _RETRY_HINT: Final = "retry; if the error persists, check the Substrate API server's logs"
 _UNAVAILABLE_HINTS: Final = {
@@ -106,12 +106,12 @@ class RetryBudget:
         return max(self._deadline.remaining(), 0.001)
 
     def mutation_timeout(self) -> float:
-        """Return a timeout, in seconds, for a write RPC, leaving time to check whether it took effect."""
+        """Return a write RPC's timeout in seconds, reserving time to check afterwards if it took effect."""
         remaining = self.remaining()
         return remaining - min(remaining * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
 
     def is_read_back_due(self) -> bool:
-        """Return whether the remaining time is only just enough to check whether a write took effect."""
+        """Return whether the deadline is so close that the caller must now check if its write took effect."""
         return self.remaining() <= 2 * self._read_back_seconds
 
     def is_expired(self) -> bool:
@@ -178,7 +178,7 @@ def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudge
 def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT | StatusError:
     """Send one RPC and return its response or its StatusError.
 
-    The error is not raised, because its text comes from the server and could leak secrets into tracebacks.
+    Raising the error would put the server's text, which may contain secrets, into tracebacks.
     """
     if check := CALL_CHECK.get():
         check()
@@ -209,7 +209,7 @@ def to_driver_error(
 def unconfirmed_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
-    """Build a retryable error for a failed write when no time is left to check if it took effect."""
+    """Build a retryable error for a write that failed too close to the deadline to check its effect."""
     failure = to_driver_error(method, subject, error, secrets)
     return DriverUnavailableError(failure.summary, _hint(error.code), failure.detail)
 

@@ -1,4 +1,4 @@
-"""The interface through which operations manage actors, independent of the Substrate API version."""
+"""The interface for managing actors (agents' sandboxes), independent of the Substrate API version."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ActorState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ActorName:
-    """An actor's atespace and name. The atespace has the same name as the agent's namespace."""
+    """An actor's name and atespace (Substrate namespace), which is named after the agent's namespace."""
 
     atespace: str
     name: str
@@ -98,8 +98,8 @@ class ActorDriver(Protocol):
     def delete(self, actor: Actor, timeout: float) -> None:
         """Delete an actor.
 
-        Do nothing if the actor is already gone or was replaced by another with the same name. Substrate
-        1.0 also deletes a running actor. Older versions raise DriverUnavailableError for one.
+        Do nothing if the actor is already gone or was replaced by another with the same name. Substrate 1.0
+        also deletes a running actor. On older versions, that raises DriverUnavailableError.
         """
         ...
 
@@ -135,22 +135,22 @@ class Route:
 
 @runtime_checkable
 class ActorWaker(Protocol):
-    """A driver that can start an actor on demand. Delivering a message requires this."""
+    """A driver that can start an actor on demand. Only such drivers can deliver messages."""
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""
+        """Start a suspended or crashed actor. Return its address, and whether it lost state in a crash."""
         ...
 
 
 @runtime_checkable
 class SnapshotDriver(Protocol):
-    """A driver that can copy an actor's state and start other actors from the copy. Checkpoints need this.
+    """A driver that supports checkpoints: it can copy an actor's state and start new actors from the copy.
 
-    The methods follow the same rules as those of `ActorDriver`.
+    As in `ActorDriver`, methods are idempotent and thread-safe, and raise subclasses of DriverError.
     """
 
     def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
-        """Copy a suspended actor's state, and return once the copy is durable. It outlives the actor."""
+        """Copy a suspended actor's state, and wait until it is stored. Deleting the actor keeps the copy."""
         ...
 
     def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
@@ -168,20 +168,20 @@ class SnapshotDriver(Protocol):
 
 @runtime_checkable
 class ActorUpdater(Protocol):
-    """A driver that can move an actor to another ActorTemplate. Updating an instance needs this."""
+    """A driver that supports instance updates: it can move an actor to another ActorTemplate."""
 
     def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:
         """Return whether an actor's data can move from one ActorTemplate to the other. Must not block."""
         ...
 
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Make a suspended or crashed actor use the ActorTemplate of `member`, and keep its durable data."""
+        """Switch a suspended or crashed actor to the ActorTemplate in `member`, keeping the actor's data."""
         ...
 
 
 @runtime_checkable
 class ActorOwner(Protocol):
-    """A driver whose actors are private to one server, even if several servers share a database."""
+    """A driver whose actors only one server can reach, even if several servers share a database."""
 
     def owns(self, uid: str) -> bool:
         """Return whether this driver created the actor with that UID."""

@@ -23,14 +23,14 @@ from kagent_apply.model.instance import Snapshot
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 
 _MAX_CREATE_ATTEMPTS: Final = 3
-"""The limit on attempts to create a tag. Each copies the whole snapshot, and blocks messages meanwhile."""
+"""The most attempts to create a tag. Each copies the whole snapshot while the instance rejects messages."""
 
 
 def create_tag(transport: Transport, source: ActorName, name: str, deadline: RetryBudget) -> Snapshot:
     """Copy the snapshot of the suspended actor `source` to a tag, and wait until the copy is durable.
 
-    A finished tag from an earlier attempt is reused. Substrate never completes the tag of a failed attempt,
-    so such a tag is deleted first.
+    If an earlier attempt left a complete tag, it is reused. An incomplete tag is deleted first, because
+    Substrate never resumes a failed copy.
     """
     ref = api.ObjectRef(atespace=source.atespace, name=name)
     wanted = api.Tag(scope=api.TAG_SCOPE_ATESPACE, source_actor=object_ref(source))

@@ -173,7 +173,7 @@ def ensure_template(
 def _explain_preview_gate(
     template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
 ) -> DriverDeniedError | None:
-    """If Substrate rejected a template because a preview feature is off, build an error that names it."""
+    """Build an error that names the Substrate feature gate that a rejected template needs, if any."""
     if reply.code != "INVALID_ARGUMENT" or not re.search("storage_?location: forbidden", reply.text.lower()):
         return None
     subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))
@@ -276,7 +276,7 @@ def _env_values(template: ateapi_v1_pb2.ActorTemplate) -> list[str]:
 
 @lru_cache(_CACHED_TEMPLATES)
 def _compare(committed: bytes, live: bytes) -> str | None:
-    """Compare two serialized templates. The result is cached, because each new instance needs it."""
+    """Compare two serialized ActorTemplates. Cached, because every new instance repeats the comparison."""
     return first_difference(*map(ateapi_v1_pb2.ActorTemplate.FromString, (committed, live)))
 
 

@@ -63,7 +63,7 @@ _CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
 )
 
 CALL_CHECK: Final[ContextVar[Callable[[], object] | None]] = ContextVar("call_check", default=None)
-"""The function that `cancellable` has installed for the current thread's Substrate calls."""
+"""The current thread's cancellation check: a function that raises to cancel a call. Set by `cancellable`."""
 
 _CHECK_SECONDS: Final = 0.2
 
@@ -202,7 +202,7 @@ def _read_file(path: Path) -> bytes:
 
 
 def _uses_preview_fields(request: Message) -> bool:
-    """Return whether a request sets a field that Substrate accepts only from clients that opt in."""
+    """Return whether a request uses a Substrate preview feature, which the client must opt in to."""
     return isinstance(request, ateapi_v1_pb2.CreateActorTemplateRequest) and bool(
         request.actor_template.snapshot_config.storage_location
     )

@@ -47,14 +47,14 @@ POLICY_NAME: Final = "default"
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
-"""Statuses that may mean the actor no longer exists."""
+"""The gRPC statuses that may mean that the actor no longer exists."""
 
 _READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
-"""If writing an egress policy fails with one of these statuses, read the policy before retrying."""
+"""After an egress policy write fails with one of these gRPC statuses, read the policy before retrying."""
 
 
 class V1Driver(ControlDriver):
-    """An `ActorDriver` for Substrate 1.0. `router` is where actors receive messages."""
+    """An `ActorDriver` for Substrate 1.0. `router` is the proxy that forwards messages to actors."""
 
     def __init__(
         self, transport: Transport, clock: DriverClock | None = None, router: Route | None = None
@@ -163,10 +163,10 @@ class V1Driver(ControlDriver):
         return self._messages.read_actor(live, actor.name)
 
     def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
-        """Copy a suspended actor's snapshot to a tag, and return once the copy is durable.
+        """Copy a suspended actor's snapshot to a Substrate tag (a named copy), and wait until it is stored.
 
-        A tag can only start actors that use the same ActorTemplate as the actor did when the snapshot was
-        taken. An actor that has not run since it was updated is therefore resumed and suspended first.
+        A snapshot works only with the ActorTemplate that it was taken with. If the actor has changed template
+        since its last snapshot, it is first resumed and suspended to take a new one.
         """
         deadline = self._begin(timeout)
         snapshot = _newest_snapshot(self._require_message(actor, deadline))
@@ -292,8 +292,8 @@ def write_policy(
 ) -> None:
     """Create or update an actor's egress policy until it matches `rules`.
 
-    `find` reads the actor and must raise if it no longer exists. Policy RPCs identify an actor only by
-    name, so the caller must check before and after this call that the actor's UID has not changed.
+    `find` reads the actor and must raise if it no longer exists. The policy RPCs take only a name, which a
+    new actor could reuse. The caller must therefore check the actor's UID before and after this call.
     """
     current: ateapi_v1_pb2.EgressPolicy | None = None
     while current is None or not _has_rules(current, rules):
@@ -329,7 +329,7 @@ def _create_policy_call(
 def _update_policy_call(
     name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate, current: ateapi_v1_pb2.EgressPolicy
 ) -> Call[ateapi_v1_pb2.EgressPolicy]:
-    """Build an update that succeeds only if the policy is still `current`."""
+    """Build a call that updates an egress policy only if it has not changed since `current` was read."""
     metadata = ateapi_v1_pb2.ResourceMetadata(
         atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
     )
@@ -354,8 +354,8 @@ def _get_policy_call(name: ActorName) -> Call[ateapi_v1_pb2.EgressPolicy]:
 def rule_set(rules: Iterable[ateapi_v1_pb2.EgressRule]) -> frozenset[bytes]:
     """Convert egress rules to a set, so that equivalent lists of rules compare equal.
 
-    The order of the rules does not matter, nor whether default ports are written out. Protobuf fields that
-    this client does not know are kept, and so count as differences.
+    The order of the rules is ignored, and an omitted port equals the default port. Protobuf fields that this
+    client does not know are kept, and so count as differences.
     """
     return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
 

@@ -56,8 +56,8 @@ class V1Alpha1Driver(ControlDriver):
     def _has_expected_version(self, deadline: RetryBudget) -> bool:
         """Check the API version, and reject later Substrate pre-releases, which renumbered request fields.
 
-        Those releases have the same service name, but only they implement GetActorTemplate. This check needs
-        only the status of that call, so it sends an empty request.
+        Those releases keep the gRPC service name, but add the method GetActorTemplate. An empty request to
+        that method shows whether the server implements it.
         """
         probe = Call("GetActorTemplate", "the API version check", ateapi_june_pb2.ActorRef(), Empty)
         return not self._is_implemented(probe, deadline) and super()._has_expected_version(deadline)

@@ -1,4 +1,4 @@
-"""Render the agents on which the checks run, with the real compiler and the adapter under test.
+"""Generate the test agents for the conformance checks, and compile them with kagent-render.
 
 Each agent uses few features, so that a runtime that rejects one feature can still pass the other checks.
 """
@@ -24,7 +24,7 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN
 
 PROVIDERS: Final = {"python": "OpenAI", "claude": "Anthropic", "codex": "OpenAI"}
-"""The model provider that the suite uses with each adapter."""
+"""The model provider that the test agents use, by adapter (the kind of runtime under test)."""
 
 ROOT_PROMPT: Final = "You are the root agent of the conformance suite."
 CHILD_PROMPT: Final = "You are the sub-agent of the conformance suite."

@@ -1,4 +1,4 @@
-"""The checks. Each one scripts the model, talks to a runtime, and inspects what the servers received."""
+"""The conformance checks. Each scripts a fake model, messages the runtime and inspects its requests."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _PIXEL: Final = "R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7"
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """A running agent and the servers that it calls. Their request logs are cleared before each check.
+    """An agent under test, with its model and MCP servers. The servers' logs are cleared before each check.
 
     `timeout` is the time limit of the whole check, in seconds.
     """
@@ -57,7 +57,7 @@ class Context:
     timeout: float
 
     def script(self, root: Call | None = None, child: Call | None = None) -> None:
-        """Set the tool calls that the model makes: `root` as the top agent, and `child` as a Shared agent.
+        """Script the model's tool calls: `root` for the top agent, and `child` for its Shared sub-agent.
 
         The model then replies with the tool's result. If no call is given or the tool is not offered, the
         model echoes the user's message.
@@ -72,7 +72,7 @@ class Context:
         self.model.script = reply
 
     def request(self, *, child: bool = False) -> ModelRequest:
-        """Return the latest model request of the top agent or of its Shared agent."""
+        """Return the latest request that the top agent, or with `child` its sub-agent, sent to the model."""
         prompt, name = (CHILD_PROMPT, "Shared agent") if child else (ROOT_PROMPT, "agent")
         requests = [request for request in self.model.requests if prompt in request.system]
         require(requests, f"the model received no request with the {name}'s prompt")
@@ -88,7 +88,7 @@ class Context:
     def stalled_model(self, seconds: float, *calls: Call) -> Iterator[threading.Event]:
         """Pause the model in the middle of its reply, until the yielded event is set or `seconds` pass.
 
-        The rest of the reply is a line of text, followed by `calls`.
+        After the pause, the model sends a line of text and then the tool calls in `calls`.
         """
         resumed = threading.Event()
 
@@ -185,7 +185,7 @@ async def _resume(context: Context) -> None:
 
 
 async def _checkpoint(context: Context) -> None:
-    """Check that a copy of the data directory keeps earlier turns and is independent of the original."""
+    """Check that an agent started from a copy of its data keeps earlier turns but shares no later ones."""
     source = context.runtime
     fork = RuntimeProcess(source.command, source.agent, source.data.with_name(_marker()))
     before, in_source, in_fork = _marker(), _marker(), _marker()
@@ -376,7 +376,7 @@ class Check:
 
     Attributes:
         agent: The agent to run, from `agents.render_agents`.
-        proves: The capability's value if the check passes: True, a nesting depth, or a list item like `sse`.
+        proves: The value to record for the capability on success, such as True, a depth or `sse`.
         fallback: The agent to run if the runtime cannot start with `agent`.
     """
 
@@ -413,4 +413,4 @@ CHECKS: Final = (
     Check("outputSchema", "output", _output_schema),
     Check("compaction", "compaction", _compaction),
 )
-"""Consecutive checks of the same agent share one process, because runtimes are slow to start."""
+"""All checks, in order. Consecutive checks of one agent share a process, as runtimes are slow to start."""

@@ -48,7 +48,7 @@ class Raw:
 class ModelRequest:
     """A recorded request. Header names are lowercase.
 
-    `is_open` returns whether the client is still waiting for the response. It does not support TLS.
+    `is_open` returns whether the client is still waiting for the response. It needs plain HTTP.
     """
 
     path: str
@@ -125,7 +125,7 @@ Script = Callable[[ModelRequest], Reply]
 
 
 class ScriptedModel(ThreadingHTTPServer):
-    """The server. `script` may be replaced while it runs.
+    """A running fake model server. The `script` callback, which produces its replies, can be replaced.
 
     Attributes:
         url: The base URL for OpenAI clients.
@@ -203,7 +203,7 @@ def _event(kind: str, **fields: Any) -> str:
 
 
 def _blocks(items: Iterable[str | Call]) -> Iterator[Call | Iterator[str]]:
-    """Yield each tool call, and one lazy iterator for each run of text chunks."""
+    """Split a scripted reply into tool calls and lazy iterators over consecutive text chunks."""
     for is_text, group in itertools.groupby(items, lambda item: isinstance(item, str)):
         if is_text:
             yield map(str, group)

@@ -48,7 +48,7 @@ def new_message(text: str) -> Message:
 
 
 class RuntimeProcess:
-    """A runtime process that stands in for an actor. Only its data directory, `data`, survives a restart."""
+    """The runtime under test, run as a local process. Only its directory `data` survives a restart."""
 
     client: protocol.ActorClient
 

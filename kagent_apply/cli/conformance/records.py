@@ -1,4 +1,4 @@
-"""Compare the check results with a runtime's declared capabilities, and write the results as a record."""
+"""Compare the check results with a runtime's declared capabilities, and save them as a CapabilityRecord."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def _contradicts(result: Result, declared: Capability) -> bool:
 def custom_record(adapter: str, results: Sequence[Result]) -> CapabilityRecord:
     """Return a minimal capability record for a user's runtime. `format_record` adds the observed values.
 
-    Nothing is copied from the built-in record, because that describes only kagent-runtime.
+    Nothing is copied from the built-in record, which applies only to kagent-runtime.
     """
     called_model = any(not result.problem for result in results)
     capabilities = {
@@ -126,14 +126,14 @@ def custom_record(adapter: str, results: Sequence[Result]) -> CapabilityRecord:
 
 
 def format_report(comparisons: Sequence[Comparison]) -> str:
-    """Return the results as JSON. A custom record cites the digest of this text in `spec.transcript`."""
+    """Return the results as JSON. A user's CapabilityRecord has this text's digest in `spec.transcript`."""
     return json.dumps({"capabilities": list(map(asdict, comparisons))}, indent=2) + "\n"
 
 
 def format_record(base: CapabilityRecord, comparisons: Sequence[Comparison], images: Sequence[str]) -> str:
     """Return `base` as YAML, with the observed values in place of the declared ones.
 
-    If `images` lists digests, the result is a custom record for exactly those images.
+    If `images` lists digests, the resulting CapabilityRecord applies only to those container images.
     """
     if images:
         name = f"custom-{base.adapter}" if base.default else base.name

@@ -36,7 +36,7 @@ def run_checks(
     timeout: float,
     on_start: Callable[[Check], None],
 ) -> list[Result]:
-    """Run each check for at most `timeout` seconds, after calling `on_start` with it.
+    """Run each check for at most `timeout` seconds. Call `on_start(check)` before each one.
 
     Raises:
         ConfigError: The runtime does not start, even with an agent that uses no optional feature.

@@ -1,4 +1,4 @@
-"""Reach a project's MCP servers from this machine, or the replacements that `--mcp` gives for them."""
+"""Connect from this machine to a project's MCP servers, or to their replacements from `--mcp`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kagent_render.manifests.toolpins import PinnedTool
 
 _INHERITED: Final = ("PATH", "HOME", "LANG", "TMPDIR")
-"""The variables that a command gets without `--mcp-env`. Launchers such as `npx` need them."""
+"""The environment variables that every `--mcp` command inherits. Launchers such as `npx` need them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class McpOptions:
     Attributes:
         replacements: A URL, a command line or `none`, by server name.
         environment: Extra environment variables for the replacement commands.
-        keep_secrets: The servers whose Secrets are also sent to the URL that replaces them.
+        keep_secrets: The names of the servers whose replacement URL may receive the original's Secrets.
     """
 
     replacements: Mapping[str, str] = field(default_factory=dict)
@@ -54,7 +54,7 @@ def check_names(names: Collection[str], servers: Sequence[ToolServer]) -> None:
 
 @contextmanager
 def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None]]:
-    """Start the commands, and yield the endpoint of each replaced server, or None if it is left out.
+    """Start the `--mcp` commands. Yield each replaced server's endpoint, or None for `--mcp NAME=none`.
 
     Raises:
         ConfigError: A command does not work.

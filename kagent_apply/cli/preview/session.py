@@ -1,4 +1,4 @@
-"""Start a private server for one conversation.
+"""Start the local kagent-apply server that `kagent-apply run` uses for a single conversation.
 
 Each conversation has its own state directory, so several can run at once in the same project.
 """
@@ -47,7 +47,7 @@ class Conversation(BaseModel):
     model: str = ""
     base_url: str = ""
     instance: str = ""
-    """The ID of the instance to continue, if the user has moved to a fork."""
+    """The ID of the instance that `--continue` opens, if the user switched to a fork during the chat."""
 
     def switch_to(self, instance: str) -> None:
         """Save `instance` as the one that `--continue` opens."""
@@ -78,7 +78,7 @@ class Conversation(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """A client for a private server, and the instance to talk to."""
+    """A client for the server that `kagent-apply run` started, and the instance to talk to."""
 
     client: Client
     instance: AgentInstance
@@ -100,7 +100,7 @@ def open_session(
 ) -> Iterator[Session]:
     """Start a private server for a conversation.
 
-    An existing conversation keeps its revision. `servers` has the replacements for MCP servers, by name.
+    A resumed conversation keeps its old revision. `servers` has the replacements for MCP servers, by name.
     """
     directory, agent = conversation.directory, revision.agent
     preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ, servers))
@@ -169,13 +169,13 @@ def _lock(directory: Path) -> Iterator[None]:
 
 
 def _remove_if_unused(directory: Path) -> None:
-    """Remove a conversation that failed to start, unless an actor's log may explain why."""
+    """Remove the directory of a conversation that failed to start, unless it has logs that may show why."""
     if not (directory / _RECORD).exists() and not any(directory.glob("substrate/logs/*")):
         shutil.rmtree(directory, ignore_errors=True)
 
 
 def _write_token(directory: Path) -> tuple[Path, Path]:
-    """Write a random bearer token and the file that makes the server accept it. Return both paths.
+    """Write a random bearer token for the client and a matching token list for the server. Return the paths.
 
     Without authentication, any user on this machine could talk to the agent.
     """

@@ -1,6 +1,6 @@
 """Serve a stdio MCP server on a loopback URL, so that agents can call it like any remote MCP server.
 
-Both transports carry the same JSON-RPC messages, so they are relayed unchanged except for their IDs.
+MCP uses the same JSON-RPC messages over stdio and HTTP, so the relay changes only their IDs.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ from kagent_render import __version__
 from kagent_render.common.diagnostics.text import printable
 
 _START_SECONDS: Final = 120.0
-"""The time that a command has to answer. A launcher such as `npx` may download the server first."""
+"""How long an MCP command has to answer the handshake. A launcher such as `npx` may download it first."""
 _BANNER_SECONDS: Final = 5.0
-"""The time left to answer after a command prints non-MCP output, such as a startup banner."""
+"""How long an MCP command still has to answer after it prints something else, such as a startup banner."""
 _MAX_LINE_BYTES: Final = 16 << 20
 _SESSION_HEADER: Final = "mcp-session-id"
 _HANDSHAKE: Final = {
@@ -68,7 +68,7 @@ def serve_command(name: str, command: Sequence[str], environment: Mapping[str, s
 
 
 class _Relay:
-    """An ASGI relay to one stdio MCP server. If that server has exited, the next MCP session restarts it."""
+    """An ASGI app that relays HTTP to a stdio MCP server. If the server exits, a new session restarts it."""
 
     def __init__(self, name: str, command: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
         self.authorization = f"Bearer {secrets.token_urlsafe()}"  # Other users can reach a loopback port.
@@ -137,7 +137,7 @@ class _Relay:
 
 
 class _Connection:
-    """The JSON-RPC exchange with one process. `greeting` is the process's answer to `initialize`."""
+    """A JSON-RPC connection to one MCP server process. `greeting` is the response to `initialize`."""
 
     def __init__(self, process: StdioProcess) -> None:
         self.id = secrets.token_hex(8)

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Workspace:
-    """The files of the project at `path`, and their latest compilation.
+    """The working tree of the project at `path`, and the result of compiling it most recently.
 
     `skills` maps skill names to local directories, which replace or add to the agent's skills. `color` is the
     value of `--color`. With `pinned`, skills are not read from the working tree.
@@ -54,12 +54,12 @@ class Workspace:
         self._stamps = self._read_stamps()
 
     def has_edits(self) -> bool:
-        """Return whether a file was modified since the last compilation or the last call."""
+        """Return whether a file has changed since the last compilation or the last call to this method."""
         before, self._stamps = self._stamps, self._read_stamps()
         return before != self._stamps
 
     def top_level_agents(self) -> list[str]:
-        """Return the agents that an Agent object declares, and those that are not used as sub-agents."""
+        """Return the agents that have their own Agent object, or that no other agent uses as a sub-agent."""
         locks = {pair: self.plan.revision(pair).lock for pair in self.plan.pairs}
         children = {
             f"{pair.rpartition('/')[0]}/{template.name}"
@@ -96,7 +96,7 @@ class Workspace:
         )
 
     def revision(self, pair: str) -> PreparedRevision:
-        """Return an agent's revision with its skills' files, adding any skill that only `self.skills` has."""
+        """Return an agent's revision with the files of its skills, including extra ones from `--skill`."""
         from kagent_apply.revisions.skills import pack_skills
         from kagent_apply.revisions.verified import prepare_revision
         from kagent_runtime import ENGINES

@@ -102,7 +102,7 @@ _NAMES: Final = (
     *("ToolCorrectness", "ArgumentCorrectness", "TrajectoryMatch", "MaxToolCalls"),
     *(it.__name__ for it in _OURS),
 )
-"""The supported evaluators. The others need data that a transcript lacks, or have no pass threshold."""
+"""The supported evaluators. Other evaluators need data that transcripts lack, or cannot pass or fail."""
 
 
 def editor_schema() -> Json:
@@ -130,7 +130,7 @@ def load_evaluator(spec: object) -> AnyEvaluator:
 async def evaluate(
     case: CaseSpec, evaluators: Sequence[AnyEvaluator], turns: Sequence[Json], seconds: float, tokens: int
 ) -> list[str]:
-    """Return why the evaluators reject a conversation. A score passes only if it is 1."""
+    """Return the reasons why a conversation fails its evaluators. A numeric score passes only if it is 1."""
     calls = list(walk_calls(turns))
     context: Context = EvaluatorContext(
         name=case.name,
@@ -155,7 +155,7 @@ async def evaluate(
 
 
 def _build_spans(calls: Sequence[Json]) -> Iterator[SpanNode]:
-    """Yield the spans from which pydantic-evals' tool evaluators read the calls."""
+    """Convert tool calls to tracing spans, the form in which pydantic-evals' tool evaluators read them."""
     yield _span(1, "invoke_agent", {"gen_ai.operation.name": "invoke_agent"})
     for number, call in enumerate((it for it in calls if it["status"] != "denied"), 2):
         attributes = {

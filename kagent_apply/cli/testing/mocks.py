@@ -1,4 +1,4 @@
-"""Serve pinned tool definitions over MCP, and answer calls from the mocks of a test case."""
+"""Mock MCP servers for agent tests: list the tools pinned in Git, and answer calls with canned results."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from kagent_render.manifests.toolpins import ToolPin
 
 
 class MockServers:
-    """An ASGI application that mocks each pinned MCP server, without sessions, for one test case at a time.
+    """An ASGI application that mocks an agent's MCP servers for one test case at a time.
 
     Attributes:
         pins: Each server's pinned tool definitions, by the agent's name for the server.
@@ -80,7 +80,7 @@ class MockServers:
         return JSONResponse({"jsonrpc": "2.0", "id": message["id"], "result": result})
 
     def _choose(self, server: str, tool: str, arguments: Mapping[str, Any]) -> Mock:
-        """Return a call's mock. Mocks with the same `when` are used in order, and the last one repeats."""
+        """Choose a tool call's mock. Mocks with the same `when` are used in order; the last one repeats."""
         mocks = self._mocks.get(f"{server}/{tool}", self._mocks.get(tool, ()))
         first = next((it for it in mocks if it.when.items() <= arguments.items()), None)
         if first is None:

@@ -1,4 +1,4 @@
-"""Turn a conversation, as `Client.get_turn` describes it, into a transcript or a new test case."""
+"""Turn the turns of a conversation, from `Client.get_turn`, into a transcript or a new test case."""
 
 from __future__ import annotations
 
@@ -100,13 +100,13 @@ def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str
 
 
 def is_previewed_as(pair: str, previewed: str) -> bool:
-    """Return whether both names mean the same agent. Locally, a kagent 0.x agent has the Harness `local`."""
+    """Return whether two names mean the same agent. Local runs name a 0.x agent `NAMESPACE/local/NAME`."""
     namespace, *_, name = pair.split("/")
     return previewed in (pair, f"{namespace}/local/{name}")
 
 
 def _build_mocks(calls: Sequence[Json]) -> Json:
-    """Build a mock from each tool result. If a tool got different arguments, its mocks match by argument."""
+    """Build a mock from each tool result. Add `when` conditions if a tool's calls had different arguments."""
     by_tool = defaultdict[str, list[Json]](list)
     for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
         is_shared = any(it["name"] == call["name"] and it["server"] != call["server"] for it in calls)

@@ -47,7 +47,7 @@ _AGENT_FAULTS: Final = (
     *("TOOL_LOOP_LIMIT", "OUTPUT_SCHEMA_MISMATCH", "REPLY_TOO_LARGE"),
     *("MODEL_OUTPUT_LIMIT", "MODEL_REPLY_FILTERED", "MODEL_CONTEXT_EXCEEDED"),
 )
-"""The turn failures that fail a test. After any other, such as an outage, it neither passes nor fails."""
+"""Failure reasons that are the agent's fault and fail a test. Others, such as an outage, give no verdict."""
 _MAX_APPROVAL_ROUNDS: Final = 20
 _MIN_SECRET_LENGTH: Final = 8
 _AWS_KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_BEARER_TOKEN")
@@ -202,7 +202,7 @@ class AgentRunner:
             raise NoVerdictError(error.message, error.hint) from None
 
     def _create_judge(self, name: str) -> Model:
-        """Connect to the agent's model, or to the model `name` of its provider, with the agent's keys."""
+        """Create an LLM judge with the agent's provider and keys. `name` overrides the agent's model."""
         member, namespace = self._revision.members[0], self._revision.agent.namespace
         variables: dict[str, str] = {
             CONFIG_VARIABLE: read_container(member.manifest).environment[CONFIG_VARIABLE]

@@ -34,7 +34,7 @@ class RpcRecord:
         status: The name of the gRPC status code.
         verb: The permission that was checked, such as `create`.
         name: The instance, share or agent that the request refers to.
-        owner: The creator of the instance, if an operator acted on someone else's.
+        owner: The user who created the instance, if that is not the caller.
         incident: For an internal error, an ID that appears in both the response and the server log.
         cause: For an internal error, the exception's type, location and redacted message.
     """
@@ -124,7 +124,7 @@ class AuditLog:
     """A thread-safe, unbuffered writer of audit records.
 
     A record that cannot be written is dropped. `warn` is called when writes start to fail and when they
-    recover, and the number of dropped records is then written to the log.
+    recover. On recovery, the number of dropped records is written to the audit log.
     """
 
     def __init__(self, open_descriptor: Callable[[], int], warn: Warn) -> None:
@@ -169,8 +169,7 @@ class AuditLog:
     def _recovery_prefix(self) -> bytes:
         """Return what to write before the next audit record if earlier writes failed.
 
-        That is a newline to end any half-written line, followed by a JSON line with the number of lost
-        records.
+        The prefix ends any half-written line, and adds a JSON line with the number of lost records.
         """
         end = b"\n" if self._partial_line else b""
         if not self._unreported_losses:

@@ -59,7 +59,7 @@ def read_credentials(
 ) -> Credentials:
     """Extract credentials from a request's gRPC metadata and TLS context.
 
-    The TLS handshake has verified the client certificate in `auth_context`, but a connection can outlive it.
+    The client certificate's expiry is checked again, because it may have expired since the TLS handshake.
 
     Raises:
         UnauthenticatedError: The `authorization` header is repeated or is not a bearer token, or the
@@ -135,8 +135,8 @@ class AuthMethod(Protocol):
 class AuthenticatorChain:
     """Tries authentication methods in order until one recognizes the credentials.
 
-    An invalid bearer token never falls back to a certificate or a loopback address; see
-    docs/design/decisions.md.
+    An invalid bearer token is rejected even with a valid certificate or from loopback
+    (docs/design/decisions.md).
     """
 
     methods: tuple[AuthMethod, ...]
@@ -241,7 +241,7 @@ _NO_IDENTITY = Rejected(
 class CertificateAuth:
     """Authenticates callers by client certificate.
 
-    The caller's name is the first field in `sources` that the certificate has.
+    `sources` lists the certificate fields that can supply the caller's name. The first one present is used.
     """
 
     sources: tuple[str, ...] = ("uri", "common-name")

@@ -46,7 +46,7 @@ class RequestLimiter:
     def admit(self, subject: str) -> Iterator[None]:
         """Count a request from the user `subject` against the limits while the `with` block runs.
 
-        Raises `LimitExceededError` if the request would exceed a limit. It then counts against neither.
+        Raises `LimitExceededError` if the request would exceed a limit. A rejected request is not counted.
         """
         with self._lock:
             if self._concurrent is not None and self._in_flight[subject] >= self._concurrent:

@@ -31,7 +31,7 @@ class Verb(StrEnum):
     SHARE = "share"
     """Create, list and revoke shares."""
     ALL_CREATORS = "all-creators"
-    """List, get, suspend, update and delete other callers' instances. Also requires the action's own verb."""
+    """Extends the caller's list, get, suspend, update and delete permissions to other users' instances."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class Authorizer(Protocol):
     """Decides what callers may do. Implementations must be thread-safe and must not block."""
 
     def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
-        """Return whether the caller may perform `verb` in `namespace`. The handlers check ownership."""
+        """Return whether the caller may perform `verb` in `namespace`. Instance ownership is not checked."""
         ...
 
 

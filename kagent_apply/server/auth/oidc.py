@@ -28,18 +28,18 @@ from kagent_apply.settings.model import Settings
 from kagent_render.common.net import create_tls_context
 
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
-"""The accepted signature algorithms. HMAC is excluded, since anyone could sign with a published key."""
+"""The accepted signature algorithms. HMAC is excluded: its verification key can also forge signatures."""
 
 CLOCK_SKEW_SECONDS: Final = 30
 
 REFRESH_SECONDS: Final = 600
-"""The age at which keys are fetched again."""
+"""How old the issuer's signing keys may get before they are fetched again."""
 
 MAX_KEY_AGE_SECONDS: Final = 24 * 3600
 """How long keys stay valid while the issuer is unreachable."""
 
 _COOLDOWN_SECONDS: Final = 10
-"""The minimum time between fetches, so that forged key IDs cannot flood the issuer."""
+"""The minimum time between key fetches, so that tokens with made-up key IDs cannot flood the issuer."""
 
 _TIMEOUT_SECONDS: Final = 10
 
@@ -47,7 +47,7 @@ _TOKEN_TYPES: Final = ("jwt", "at+jwt", "application/jwt", "application/at+jwt")
 """The `typ` values of ID and access tokens. Other JWTs are rejected (RFC 8725, section 3.11)."""
 
 _ACCEPT: Final = "application/json, application/jwk-set+json"
-"""The media types to accept. kube-apiserver serves its signing keys only as the second one."""
+"""The Accept header for OIDC requests. kube-apiserver serves its keys only as `application/jwk-set+json`."""
 
 _INVALID_DATA: Final = (jwt.PyJWTError, ValueError, TypeError, RecursionError)
 
@@ -130,8 +130,8 @@ def open_issuer(settings: Settings, warn: Warn, clock: Clock) -> OidcAuth:
 class _PublishedKeys:
     """The keys that an issuer publishes, found by OIDC discovery.
 
-    `PyJWKClient`'s own cache is not used, because it drops the keys when they expire and then makes every
-    request wait for an issuer that is down.
+    `PyJWKClient`'s own cache is not used, because it discards expired keys. If the issuer were down, every
+    request would then wait for a fetch that fails.
     """
 
     def __init__(self, settings: Settings, warn: Warn, clock: Clock) -> None:
@@ -168,7 +168,7 @@ class _PublishedKeys:
         return _select_key(self._keys, key_id) if is_valid else None
 
     def _refresh(self) -> bool:
-        """Fetch the keys unless that was just attempted, and return whether the last attempt succeeded."""
+        """Fetch the keys unless a fetch was tried very recently. Return whether the last fetch succeeded."""
         # Wait for another thread only at startup, so that a slow issuer cannot block every request.
         if not self._fetching.acquire(timeout=_TIMEOUT_SECONDS if self._attempted_at == -math.inf else 0):
             return False
@@ -232,7 +232,7 @@ def _read_key_file(path: str, data: bytes) -> Keys:
 
 
 def _parse_keys(document: Mapping[str, Any]) -> Keys:
-    """Return the signing keys in a JWKS, except those published with their private part, `d`."""
+    """Return the signing keys in a JWKS. Skip any key whose private part (the `d` field) was published."""
     public = [key for key in document.get("keys", ()) if isinstance(key, dict) and "d" not in key]
     return jwt.PyJWKSet([key for key in public if key.get("use", "sig") == "sig"]).keys
 

@@ -23,7 +23,7 @@ ANY: Final = "*"
 """The wildcard that matches any subject, group or namespace."""
 
 WILDCARD_VERBS: Final = frozenset(Verb) - {Verb.ALL_CREATORS}
-"""The verbs that `*` grants: all except `all-creators`, which covers other callers' instances."""
+"""The verbs that `*` grants. `all-creators`, which gives access to other users' instances, is left out."""
 
 _VERBS: Final = ", ".join(f"`{verb}`" for verb in Verb)
 

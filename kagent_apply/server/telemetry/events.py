@@ -65,7 +65,7 @@ class EventReporter:
             _RPC_LOG.debug("RPC finished", extra=fields)
 
     def on_task(self, instance: Instance, path: str, task: Task) -> None:
-        """Count a task that has ended and its tokens, and log it if it failed or has notices."""
+        """Record a finished task and its token usage in metrics. Log any failure, notice or tool drift."""
         state, failure = (
             TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
             read_failure(task.status),
@@ -173,7 +173,7 @@ class EventReporter:
             fields |= {"behind": event.behind, "problem": event.example.problem}
             fields |= _pair_fields(event.example.agent)
             _REVISION_LOG.warning(
-                "some agents do not serve their committed revision; this entry names one", extra=fields
+                "some agents do not serve their committed revision; one example is shown", extra=fields
             )
 
     def on_controller(self, event: ControllerEvent) -> None:

@@ -97,7 +97,7 @@ class InstrumentedTransport:
 
 
 def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
-    """Return a proxy for the store that times and traces each call and counts and logs failures."""
+    """Wrap the store so that each call is timed and traced, and each failure is counted and logged."""
     failures = FailureLog("a call to the store failed")
 
     @contextmanager

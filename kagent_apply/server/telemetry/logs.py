@@ -183,7 +183,7 @@ def _format_message(record: logging.LogRecord) -> str:
 def _hide_exception_text(value: object) -> object:
     """Return the class name if a log argument is an exception, or else the argument unchanged.
 
-    Libraries log expected exceptions in this way, and their messages may contain request data.
+    Libraries pass exceptions as log arguments, and an exception's message may contain request data.
     """
     return type(value).__qualname__ if isinstance(value, BaseException) else value
 
@@ -226,7 +226,7 @@ def redact_text(text: str) -> str:
 
 
 def redact_field(name: str, value: str) -> str:
-    """Remove credentials from a log field's value. Hide the whole value if `name` is, say, `password`."""
+    """Remove credentials from a log field's value. Hide all of it if `name` is sensitive, like `password`."""
     sensitive = _SECRET_NAME.search(name) is not None
     return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
 

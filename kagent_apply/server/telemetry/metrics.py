@@ -159,11 +159,11 @@ class Metrics:
             self._get_series(self._tokens, *labels, kind).inc(counts[key])
 
     def record_drift(self, agent: AgentName, server: str) -> None:
-        """Count a task during which an MCP server's tools differed from their pin."""
+        """Count a task during which an MCP server's tools differed from the definitions pinned in Git."""
         self._get_series(self._drift, agent.namespace, agent.agent_template, self._limit_label(server)).inc()
 
     def _limit_label(self, value: str) -> str:
-        """Return a label value that an actor sent, or `other` if the metric label has too many values."""
+        """Return `value` for use as a metric label, or `other` if there are too many distinct values."""
         if len(self._reported) < _MAX_REPORTED_LABELS:
             self._reported.add(value[:128])
         return value if not value or value in self._reported else "other"
@@ -287,7 +287,7 @@ class PairMetrics(Collector):
     revisions: Revisions
 
     def collect(self) -> Iterator[Metric]:
-        """Yield gauges for the agent count per state, each agent with an error, and a failed Git poll."""
+        """Yield gauges that count agents by state, name those with problems, and flag a failed Git poll."""
         pairs = self.revisions.pairs()
         yield _collect_pair_states(pairs)
         yield from _collect_pair_problems([pair for pair in pairs if pair.problem])
@@ -300,8 +300,8 @@ def pair_state(pair: PairStatus) -> str:
     """Classify an agent as `serving`, `behind` or `not_serving`.
 
     `not_serving` means that no revision is available for new instances. `behind` means that a revision is
-    available, but it differs from the committed one or the agent has a problem. For example, the newest
-    commit may have made the manifests invalid without changing the lock.
+    available, but it differs from the committed one or the agent has a problem. One such problem is a commit
+    that breaks the rendered manifests but keeps the same revision digest.
     """
     if not pair.serving:
         return "not_serving"

@@ -22,7 +22,7 @@ _ENDPOINT_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORT
 _PROTOCOL_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL")
 _PROPAGATOR: Final = TraceContextTextMapPropagator()
 _MAX_HEADER_CHARS: Final = 512
-"""Longer trace headers are dropped, so that a caller cannot exceed Substrate's metadata size limit."""
+"""The length limit for trace headers. Longer ones are dropped, as Substrate limits gRPC metadata size."""
 
 
 def open_tracer(
