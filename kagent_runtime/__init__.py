@@ -10,7 +10,7 @@ ENGINES: Final = {
     "claude": ("claude", "claude_agent_sdk"),
     "codex": ("codex", "openai_codex"),
 }
-"""For each engine (the code that answers messages), the pip extra to install and the module it needs."""
+"""Maps each engine (the code that answers messages) to its pip extra and the module that it imports."""
 
 
 def missing_extra(engine: str) -> str | None:

@@ -9,11 +9,11 @@ from kagent_runtime.errors import ConfigError
 
 
 def main() -> None:
-    """Parse the arguments and run the actor."""
+    """Parse the arguments and serve the agent until the process is stopped."""
     gc.set_threshold(20_000)  # With the default of 700, collections take a tenth of the startup time.
     atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     parser = argparse.ArgumentParser(
-        prog="kagent-runtime", description="Run the agent that an ActorTemplate's environment describes."
+        prog="kagent-runtime", description="Run the agent that KAGENT_CONFIG_JSON describes."
     )
     parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
     parser.add_argument(

@@ -34,11 +34,11 @@ class ToolCall:
 
     Attributes:
         call_id: The ID that the model or its SDK gave the call. It has no fixed format.
-        agent: The Shared agent that made the call. Empty for the actor's top agent.
+        agent: The sub-agent that made the call, or empty if the sandbox's main agent made it.
         id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
             answer must not approve a newer call.
         server: The name of the tool's MCP server.
-        session: Identifies the MCP session in which the call was prepared. It may run only in that session.
+        session: The MCP session that was open when the model made the call. The call runs only in it.
     """
 
     call_id: str

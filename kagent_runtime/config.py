@@ -1,4 +1,4 @@
-"""Parse the configuration that kagent-render writes for an actor. Unsupported settings are errors."""
+"""Parse the agent configuration that kagent-render writes. Unsupported settings are errors."""
 
 from __future__ import annotations
 
@@ -100,9 +100,9 @@ class ServerConfig(_Strict):
     tools: list[str] = []
     require_approval: bool = False
     pin: str = ""
-    """The digest of the pinned tool definitions, which the model gets instead of the server's live ones."""
+    """The digest of the tool definitions pinned in Git. The model gets those instead of the server's own."""
     pin_is_complete: bool = False
-    """Whether `tools` lists every pinned tool, so that any other tool on the server must be new."""
+    """Whether `tools` lists every pinned tool. If so, other tools on the server are reported as new."""
 
 
 class OutputConfig(_Strict):
@@ -144,7 +144,7 @@ class Compaction(_Strict):
 
 
 class AgentConfig(_Strict):
-    """The configuration of an agent and its Shared agents.
+    """The configuration of an agent and its Shared sub-agents, which run in the same sandbox.
 
     This runtime accepts but ignores `session_db_url`. kagent-render writes it for other runtimes, which
     are based on Google's Agent Development Kit (ADK).
@@ -165,14 +165,14 @@ class AgentConfig(_Strict):
     session_db_url: str = ""
 
     def skill_names(self) -> dict[str, str]:
-        """Map each digest to its name, for the skills and tool pins of this agent and its Shared agents."""
+        """Return a digest-to-name map of the skills and pinned tools of this agent and its sub-agents."""
         members = list(self.members())
         servers = (server for it in members for server in (*it.http_tools, *it.sse_tools))
         pins = {server.pin: f"tools of {server.name}" for server in servers if server.pin}
         return pins | {skill.digest: skill.name for it in members for skill in it.agent_plugins.skills}
 
     def members(self) -> Iterator[AgentConfig]:
-        """Yield this agent and all Shared agents below it."""
+        """Yield this agent and all sub-agents that run in its sandbox."""
         yield self
         for child in self.sub_agents:
             yield from child.members()
@@ -196,7 +196,7 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
 
 
 def outline_config(variables: Mapping[str, str]) -> str:
-    """Reduce the configuration in `variables` to the JSON that decides which modules the runtime imports.
+    """Return a minimal JSON copy of the agent's configuration, enough to determine which modules to import.
 
     The result has no names, prompts, addresses or headers. It is empty if the configuration is invalid.
     """

@@ -15,7 +15,7 @@ from kagent_runtime.protocol import Activity, Failure
 from kagent_runtime.usage import Usage
 
 MAX_MODEL_REQUESTS: Final = 50
-"""The most model requests allowed for answering one message, including those of Shared sub-agents."""
+"""The limit on model requests per user message, including requests by sub-agents in the same sandbox."""
 
 _MAX_NOTICE_LENGTH: Final = 500
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
@@ -52,12 +52,12 @@ class Turn:
         report: Tells the client that a call to a tool, skill or sub-agent has started or ended.
         token: The bearer token for calling Dedicated sub-agents. It changes if another replica of
             kagent-apply takes over the task.
-        decisions: If not empty, this turn continues the one that raised ApprovalRequiredError, possibly in
-            another process, and `text` is empty. The engine receives each decision at most once.
+        decisions: The user's approvals and denials, each delivered at most once. If there are any, `text` is
+            empty and this turn resumes one that raised ApprovalRequiredError, possibly in another process.
         media_type: The type of the reply. An engine that replies with JSON sets it before calling `write`.
-        conversation: The A2A context ID. It changes in a fork.
+        conversation: The conversation's ID (A2A's context ID). A forked conversation has a new one.
         usage: The tokens that the task has used so far. The engine adds to it.
-        drifted: The names of the MCP servers whose tools differ from their pins.
+        drifted: The names of the MCP servers whose tools differ from the definitions pinned in Git.
         notices: The messages that `notify` has sent during this task.
     """
 
@@ -97,13 +97,13 @@ class Progress:
     has_text: bool = False
 
     def take_decisions(self, agent: str) -> list[Decision]:
-        """Remove and return the user's decisions for one Shared agent. An empty name means the top agent."""
+        """Remove and return the approvals and denials for one sub-agent, or for the main agent if `""`."""
         own = [each for each in self.decisions if each.call.agent == agent]
         self.decisions = [each for each in self.decisions if each not in own]
         return own
 
     def count_request(self) -> None:
-        """Count one model request. Raise TurnError if the message has needed too many."""
+        """Count one model request. Raise TurnError if this turn exceeds `MAX_MODEL_REQUESTS`."""
         self.requests += 1
         if self.requests > MAX_MODEL_REQUESTS:
             raise TurnError(
@@ -116,8 +116,8 @@ class Progress:
 class Engine(Protocol):
     """Produces an agent's replies to user messages.
 
-    An implementation's constructor may only import modules and parse configuration. It runs just once,
-    without network access, before Substrate takes the snapshot from which every actor starts.
+    An implementation's constructor may only import modules and parse configuration. Substrate runs it
+    once, without network access, and then starts every sandbox from a snapshot of that process.
     """
 
     @property

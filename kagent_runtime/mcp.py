@@ -47,7 +47,7 @@ This leaves time for another replica to take over the task and send the actor a 
 _STATE_LOST: Final = "restarted its session, so any state from earlier calls, such as a selection, is gone"
 
 _STATUSES: Final = contextvars.ContextVar[list[int]]("statuses")
-"""The HTTP statuses of the current tool call. The SDK sends each request in the context of its caller."""
+"""The HTTP statuses of the current tool call. The MCP SDK preserves the caller's context variables."""
 
 _Result = TypeVar("_Result")
 
@@ -61,7 +61,7 @@ class _ExpiredError(_UnavailableError):
 
 
 class Servers:
-    """The MCP servers of one actor. A conversation keeps one session per server while its actor is awake."""
+    """The MCP servers of one sandbox. Each server has one session, kept until the sandbox is suspended."""
 
     def __init__(self) -> None:
         self._servers: dict[str, _Server] = {}
@@ -73,7 +73,7 @@ class Servers:
         The tools of an unreachable server are marked as unavailable, and the user is notified.
         """
         turn = progress.turn
-        if turn.conversation != self._conversation:  # A fork starts from a snapshot of its source's memory.
+        if turn.conversation != self._conversation:  # A fork inherits the original's open sessions.
             for server in self._servers.values():
                 server.abandon()
             self._servers, self._conversation = {}, turn.conversation
@@ -98,7 +98,7 @@ class Servers:
 
 @dataclass(slots=True)
 class _KnownSession:
-    """The MCP session that the model believes is open, and the first model request that knew about it."""
+    """The MCP session that the model assumes is open. Calls made before `since_request` are refused."""
 
     identity: str
     since_request: int = 0
@@ -131,7 +131,7 @@ class _Server:
     async def select(
         self, bindings: list[ServerConfig], progress: Progress, problems: list[str]
     ) -> list[AgentTool]:
-        """Return the tools that the bindings allow. Add a message to `problems` if any are unavailable."""
+        """Return this server's tools that the agent may use. Report unavailable ones in `problems`."""
         is_available = True
         try:
             if self._params.url.startswith(_DEDICATED_PREFIX):
@@ -173,7 +173,7 @@ class _Server:
         return list(tools.values())
 
     def _report_drift(self, pinned: Mapping[str, Definition], binding: ServerConfig, turn: Turn) -> None:
-        """Tell the user, but not the model, how the server's tool definitions differ from their pin."""
+        """Tell the user, but not the model, how the server's tool definitions differ from those in Git."""
         if drift := describe_drift(pinned, self._offered, report_new=binding.pin_is_complete):
             turn.drifted.add(self.name)
             turn.notify(f"the MCP server `{self.name}` differs from its pin; the pin is still used ({drift})")
@@ -345,7 +345,7 @@ class _Session:
         http = httpx2.AsyncClient(
             headers=self._headers,
             timeout=httpx2.Timeout(self._connect_seconds, read=None),
-            # Close an idle connection before a server does, which would make the next call's fate unknown.
+            # Close idle connections early. If the server closed one mid-request, the call might have run.
             limits=httpx2.Limits(keepalive_expiry=1.0),
             verify=not self._params.tls_insecure_skip_verify,
             event_hooks={"request": [self._check_request], "response": [self._check_response]},
@@ -402,7 +402,7 @@ async def list_definitions(name: str, params: ServerParams, *, sse: bool) -> lis
 
 
 def _define(tool: types.Tool) -> Definition:
-    """Return the parts of a tool's definition that a pin records."""
+    """Return the parts of a tool's definition that `kagent-apply tools pin` saves in Git."""
     hints = tool.annotations and tool.annotations.model_dump(by_alias=True, exclude_none=True, mode="json")
     optional = {"description": tool.description, "annotations": hints}
     return {
@@ -503,8 +503,8 @@ class _DedicatedAgent:
     ) -> _Result:
         """Call `action` on a new MCP session, retrying for up to `_GATEWAY_OUTAGE_SECONDS`.
 
-        With `long_running`, that period restarts whenever an established connection breaks, because proxies
-        disconnect long calls even when kagent-apply is healthy.
+        Proxies disconnect long calls even when kagent-apply is healthy. With `long_running`, the retry period
+        therefore starts again whenever an established connection breaks.
         """
         last_contact = time.monotonic()
         while True:

@@ -15,7 +15,7 @@ Definition = dict[str, Any]
 
 
 def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
-    """Return pinned tool definitions by name. Raise TurnError if kagent-apply has not uploaded the pin."""
+    """Return the reviewed tool definitions by name. Raise TurnError if kagent-apply did not upload them."""
     files = read_skill(directory, digest)
     if files is None:
         hint = "send the message again, so that the server delivers a new copy"
@@ -39,15 +39,15 @@ def describe_drift(
 
 
 def _normalize(definition: Definition) -> object:
-    """Make all numbers floats, because a pin rounds those that do not fit in 64 bits."""
+    """Convert all numbers to floats for comparison, because pinning rounds integers above 64 bits."""
     return json.loads(json.dumps(definition), parse_int=float)
 
 
 def find_undeclared(value: object, schema: Any, root: Any = None, path: str = "") -> Iterator[str]:
     """Yield the path of each argument that a schema does not declare.
 
-    Servers rarely set `additionalProperties: false`, so validation would accept an argument that a server
-    added after the review. A nested object that declares no properties at all is free-form.
+    Ordinary validation would accept an argument that the server added after its schema was pinned, because
+    few schemas set `additionalProperties: false`. A nested object that declares no properties allows any key.
     """
     root = root or schema
     branches = list(_flatten(schema, root, set()))

@@ -1,4 +1,4 @@
-"""Run one actor as a process that is configured by its environment."""
+"""Run the main process of a sandbox (an actor), configured by environment variables."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def run(engine_name: str | None) -> None:
 
 
 def preload(outline: str) -> None:
-    """Import an agent's modules, so that forked actors start quickly. See `config.outline_config`."""
+    """Import an agent's modules so that forked processes start quickly. See `config.outline_config`."""
     from kagent_runtime.config import CONFIG_VARIABLE
 
     load_engine(None, {CONFIG_VARIABLE: outline})
@@ -47,7 +47,7 @@ def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
     """Create the engine `name` from an actor's environment. If `name` is None, the configuration selects it.
 
     Raises:
-        ConfigError: The configuration is invalid, or the engine's extra is not installed.
+        ConfigError: The configuration is invalid, or the engine's Python packages are not installed.
     """
     if name == "echo":
         return EchoEngine()

@@ -32,11 +32,11 @@ CALL_ID_KEY: Final = "kagent.dev/call-id"
 NOTICES_KEY: Final = "kagent.dev/notices"
 """The task metadata key for the list of problems that did not stop the task."""
 DRIFT_KEY: Final = "kagent.dev/drifted-servers"
-"""The task metadata key for the list of MCP servers whose tools differ from their pins."""
+"""The task metadata key for the list of MCP servers whose tools differ from the definitions in Git."""
 SENDER_KEY: Final = "kagent.dev/sender"
 """The metadata key under which kagent-apply records who sent the answer to a waiting task."""
 TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
-"""The extension with which GetTask adds a task's turn of the transcript to its metadata, under this key."""
+"""The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
 
@@ -59,12 +59,12 @@ _RPC_SECONDS: Final = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Activity:
-    """The start or end of a call to a tool, skill or sub-agent, or a notice, whose text is in `detail`.
+    """A progress event: a notice for the user, or the start or end of a call to a tool, skill or sub-agent.
 
     Attributes:
         id: The same for the start and the end of one call.
-        detail: The arguments (at the start) or the result (at the end).
-        agent: The Shared agent that made the call. Empty for the actor's top agent.
+        detail: A call's arguments (at the start), its result (at the end), or a notice's text.
+        agent: The sub-agent that made the call, or empty if the sandbox's main agent made it.
         server: The name of a tool's MCP server.
     """
 
@@ -149,7 +149,7 @@ def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
 
 
 def message_position(events: Iterable[a2a_pb2.StreamResponse], message_id: str) -> int | None:
-    """Return the index of the event with which a task accepted a message, or None if there is none."""
+    """Return the index of the event that added a message to the task's history, or None if there is none."""
     for position, event in enumerate(events):
         if event.task.history and event.task.history[-1].message_id == message_id:
             return position
@@ -229,8 +229,8 @@ class ActorClient:
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
         """Start the task `message.task_id` on the actor and stream its events.
 
-        Closing the stream does not stop the task. If the actor already has this task, it replays the events
-        from the first. Otherwise it cancels any running task first, because it runs only one at a time.
+        Closing the stream does not stop the task. If the actor already has this task, it replays all its
+        events. Otherwise the actor first cancels any running task, because it runs only one at a time.
 
         To answer a waiting task, set `after` to the number of the event that paused it. The call fails with
         NOT_FOUND if the actor has no record of that event.
@@ -250,7 +250,7 @@ class ActorClient:
         """Stream the events of a task that was already started, skipping the first `after` events.
 
         If `token` is set, the actor uses it to call Dedicated sub-agents from now on. The call fails with
-        NOT_FOUND if the actor has no record of the task, or of the answer that continued it.
+        NOT_FOUND if the actor has no record of the task, or never received the answer to a paused task.
         """
         request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
         return self._stream(
@@ -270,7 +270,7 @@ class ActorClient:
         try:
             reply: bytes = await method(b"", metadata=self._metadata, timeout=_RPC_SECONDS)
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # another runtime, which fetches its own
+            if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # other runtimes download their own skills
                 return []
             raise
         return reply.decode().split()

@@ -13,7 +13,7 @@ NO_KEY: Final = "none"
 """A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
 
 REJECTED_INPUT: Final = ("MODEL_CONTEXT_EXCEEDED", "MODEL_REQUEST_REJECTED")
-"""The reason codes of requests that would fail again if they were repeated."""
+"""The reason codes for which repeating the same model request would fail again."""
 
 _PROBLEMS: Final = {
     "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
@@ -32,7 +32,7 @@ _PROBLEMS: Final = {
 
 
 def api_key(config: ModelConfig, variable: str) -> str:
-    """Read an API key from the environment. If it is unset, return `NO_KEY` for a model with a custom URL.
+    """Read an API key from the environment. If it is unset and the model has a custom URL, return `NO_KEY`.
 
     Raises:
         TurnError: The key is unset, and the model uses the provider's default URL.

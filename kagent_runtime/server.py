@@ -132,8 +132,8 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         actor = await self._resolve(context)
         after = await _read_after(context)
         if after and after > len((await self._attach(message.task_id, context)).events):
-            await abort(context, "NOT_FOUND", "the actor has no record of asking for this input")
-        # The turn's task copies the context of this request.
+            await abort(context, "NOT_FOUND", "the actor has no record of the question being answered")
+        # The asyncio task that runs the turn inherits this request's trace context.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))
         try:

@@ -34,7 +34,7 @@ MAX_REPLY_BYTES: Final = 2 << 20
 _MERGE_SECONDS: Final = 0.05
 _MAX_MESSAGE_LENGTH: Final = 500
 _MAX_DETAIL_LENGTH: Final = 500_000
-"""The length to which a call's arguments are cut, so that its event fits in a gRPC message."""
+"""The maximum length of a tool call's arguments or result in an event, which must fit in a gRPC message."""
 _INTERRUPTED: Final = Failure(
     "ACTOR_RESTARTED",
     "the actor stopped before the task finished",
@@ -56,7 +56,7 @@ class EventLog:
         self._path = path
         self._changed = asyncio.Event()
         data = path.read_bytes() if path.exists() else b""
-        self._size = data.rfind(b"\n") + 1  # a crash can leave an incomplete line, which nobody has seen
+        self._size = data.rfind(b"\n") + 1  # ignore a line cut off by a crash; it was never sent
         self.events = [
             a2a_pb2.StreamResponse.FromString(base64.b64decode(line)) for line in data[: self._size].split()
         ]
@@ -112,8 +112,8 @@ class EventLog:
     ) -> None:
         """End the task in `state`, or as FAILED if the final event cannot be written to disk.
 
-        Reporting FAILED keeps the result the same after a restart, when the actor fails any task that has no
-        final event on disk.
+        After a restart, the actor marks every task without a final event on disk as FAILED. Reporting FAILED
+        now means that clients see the same result before and after a restart.
         """
         try:
             self.append(_add_totals(protocol.status_event(*self.ids, state, failure), turn))
@@ -331,7 +331,7 @@ class Actor:
         last = self.directory / _LAST_TASK
         if previous is None or not last.exists() or last.read_text() == previous:
             return False
-        return not previous or self._path(previous).exists()  # Otherwise that task never arrived.
+        return not previous or self._path(previous).exists()  # If not, that task never reached us.
 
     def _path(self, task_id: str) -> Path:
         return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"

@@ -1,4 +1,4 @@
-"""Collect an agent's tools for one turn, with names and schemas that all providers and both CLIs accept."""
+"""Collect an agent's tools, with names and schemas that all model providers, Claude Code and Codex accept."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _REJECTED_AT_TOP: Final = ("allOf", "anyOf", "oneOf", "not", "enum", "const", "i
 """The keywords that OpenAI or Anthropic reject at the top level of an input schema."""
 
 _DIALECT_SPECIFIC: Final = re.compile(r"\\|\(\?")
-"""Escapes and special groups in a `pattern`. Many of them make llama.cpp servers reject the request."""
+"""Matches regex escapes and `(?` groups. llama.cpp rejects many of these in a schema's `pattern`."""
 
 _MAPS_OF_SCHEMAS: Final = ("properties", "patternProperties", "$defs", "definitions")
 _SUBSCHEMAS: Final = ("items", "prefixItems", "allOf", "anyOf", "oneOf")
@@ -37,7 +37,7 @@ class Toolbox:
     async def open(
         self, config: AgentConfig, children: Sequence[AgentTool], progress: Progress
     ) -> tuple[dict[str, AgentTool], str]:
-        """Return an agent's tools by the name that the model sees, and a note for its instructions.
+        """Return an agent's tools, keyed by the names that the model sees, and a note for the system prompt.
 
         The note names the MCP servers that are unavailable or have lost their sessions. It is usually empty.
         """
@@ -47,7 +47,7 @@ class Toolbox:
         if self._servers is not None:
             remote, problems = await self._servers.list_tools(config, progress)
             tools += remote
-        # Unavailable tools are counted, so that an outage never moves a name to another server.
+        # Count unavailable tools too, so that a server's outage does not rename another server's tool.
         counts = Counter(legal_name(tool.name) for tool in tools)
         named: dict[str, AgentTool] = {}
         for tool in tools:
@@ -79,7 +79,7 @@ def _adapt(tool: AgentTool, *, is_unique: bool) -> tuple[str, AgentTool]:
 
 
 def _find_properties(branch: Any, root: dict[str, Any]) -> dict[str, Any]:
-    """Return the properties that one alternative of the top-level schema declares, without constraints."""
+    """Return the properties of one `allOf`, `anyOf` or `oneOf` branch, each with an empty schema."""
     name = str(branch.get("$ref", "")).rpartition("/")[2] if isinstance(branch, dict) else ""
     branch = root.get("$defs", {}).get(name) or root.get("definitions", {}).get(name) or branch
     return {key: {} for key in branch.get("properties", {})} if isinstance(branch, dict) else {}

@@ -82,9 +82,9 @@ class AgentTool:
             The result, without credentials and cut to `MAX_RESULT_LENGTH`.
 
         Raises:
-            ToolError: The call failed. A failure of a Shared agent's model is reported in this way too.
-            ApprovalRequiredError: This call, or a call by a Shared sub-agent, needs approval. It was added to
-                `progress.waiting`.
+            ToolError: The call failed. This includes a sub-agent's failed model request.
+            ApprovalRequiredError: This call, or a call by a Shared sub-agent, needs approval. The pending
+                call was added to `progress.waiting`.
         """
         if self.needs_approval and approval is None:
             call = ToolCall(call_id, self.name, arguments, agent, server=self.server, session=self.session())
@@ -117,7 +117,7 @@ class AgentTool:
 
 
 def legal_name(name: str) -> str:
-    """Return a tool name that all providers and both CLIs accept. The CLIs reserve the prefix `mcp__`."""
+    """Return a tool name that every provider accepts. Claude Code and Codex reserve the prefix `mcp__`."""
     legal = re.sub("[^A-Za-z0-9_-]", "_", name)
     if not re.match("[A-Za-z_]", legal) or legal.partition("__")[0] == "mcp":
         legal = f"_{legal}"

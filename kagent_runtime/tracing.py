@@ -1,7 +1,7 @@
-"""Continue kagent-apply's trace in an actor. Spans follow OpenTelemetry's GenAI conventions, without content.
+"""Add spans to kagent-apply's trace, using OpenTelemetry's GenAI conventions. Message text is not recorded.
 
-Spans are exported only if the actor's environment has an OTLP endpoint. The trace context reaches models and
-MCP servers either way.
+Spans are exported only if the actor's environment has an OTLP endpoint. Trace headers are always sent to
+models and MCP servers.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from kagent_runtime.engine import ApprovalRequiredError
 def is_exporting() -> bool:
     """Return whether spans are exported. The first call starts the exporter.
 
-    That call happens during the first turn. A connection opened at startup would be saved in the snapshot
-    from which every actor starts.
+    The exporter must not start before the first turn. Every sandbox is restored from a snapshot taken after
+    startup, so a connection opened during startup would be copied into all of them.
     """
     endpoint = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") or os.environ.get(
         "OTEL_EXPORTER_OTLP_ENDPOINT"
@@ -42,7 +42,7 @@ def is_exporting() -> bool:
 
 @contextmanager
 def span(operation: Literal["invoke_agent", "execute_tool"], name: str) -> Iterator[None]:
-    """Run a block in a span. A failure is recorded by its type only, because its message may hold content."""
+    """Run a block in a span. Record only an exception's type, because its message may quote user data."""
     if not is_exporting():
         yield
         return

@@ -9,7 +9,7 @@ from typing import Any, Final
 from google.protobuf import json_format, struct_pb2
 
 EXTENSION: Final = "https://kagent.dev/extensions/usage/v1"
-"""The extension's URI, which is also the key in the metadata of a task and of its last status update."""
+"""The URI of the A2A usage extension. Tasks and status updates store usage under this metadata key."""
 
 COUNTS: Final = ("inputTokens", "outputTokens", "reasoningTokens", "cachedInputTokens", "totalTokens")
 """The token counters. `outputTokens` excludes reasoning. `cachedInputTokens` is part of `inputTokens`."""
@@ -22,7 +22,7 @@ class Usage:
         self.models: defaultdict[str, Counter[str]] = defaultdict(Counter)
 
     def add(self, model: str, input_: int, output: int, *, reasoning: int = 0, cached: int = 0) -> None:
-        """Count one response. `output` includes `reasoning`, and `input_` includes `cached`."""
+        """Add one response's token counts. `output` includes `reasoning`, and `input_` includes `cached`."""
         if input_ or output:
             values = input_, max(0, output - reasoning), reasoning, cached, input_ + output
             self.models[model].update(dict(zip(COUNTS, values, strict=True)))

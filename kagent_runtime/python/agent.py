@@ -74,7 +74,7 @@ class _Agent:
         return create_model(config, stream=self.config.stream) if config else self.model
 
     async def answer(self, prompt: str, progress: Progress) -> str:
-        """Answer `prompt`, or continue after the user's decisions on this agent's calls. Return the text."""
+        """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
         async with self._busy:
             if self.binding and any(self.includes(call.agent) for call in progress.waiting):
                 raise ToolError("The agent is busy with another call. Call it again afterwards.")
@@ -84,7 +84,7 @@ class _Agent:
                 return await _Conversation(self, tools, notes, progress).run(prompt)
 
     def includes(self, binding: str) -> bool:
-        """Return whether `binding` is this agent or one of its Shared sub-agents."""
+        """Return whether the name `binding` refers to this agent or one of its sub-agents."""
         return binding == self.binding or any(child.includes(binding) for child in self._children)
 
     def as_tool(self, progress: Progress) -> AgentTool:
@@ -127,7 +127,7 @@ class _Conversation:
                 raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
 
     async def _respond(self) -> ModelResponse:
-        """Get and save the next response. If it is incomplete, save only its text and raise TurnError."""
+        """Get and save the model's next response. If it is cut off, save its text and raise TurnError."""
         history = self._history
         try:
             await self._compactor.compact_if_due(history)
@@ -151,7 +151,7 @@ class _Conversation:
             history.write(self._path)
 
     async def _send(self) -> ModelResponse:
-        """Send the conversation, shortening it if it is too large. Keep the shorter version only on success.
+        """Send the conversation, shortening it if it is too large. Save the shorter copy only if accepted.
 
         Providers report an oversized request in many ways, so a second consecutive rejection of any kind is
         also treated as a size error.
@@ -180,7 +180,7 @@ class _Conversation:
     def _show(self, text: str) -> None:
         """Append text to the reply that the user sees, with a blank line between responses.
 
-        Text from Shared sub-agents is not shown, and an answer that must match a schema is held back.
+        Text from sub-agents is not shown. An answer with an output schema is shown only after validation.
         """
         if text and not self._agent.binding and self._agent.config.output is None:
             record_partial_reply(self._path, text)
@@ -189,10 +189,10 @@ class _Conversation:
             self._progress.has_text = True
 
     async def _run_calls(self) -> None:
-        """Run the open tool calls in parallel. Raise ApprovalRequiredError if some must wait for the user."""
+        """Run the pending tool calls in parallel. Raise ApprovalRequiredError if any still needs approval."""
         history, progress = self._history, self._progress
         decisions = {each.call.call_id: each for each in progress.take_decisions(self._agent.binding)}
-        if history.paused:  # From here on, a crash leaves it open whether the calls ran.
+        if history.paused:  # If we crash after this write, the calls may or may not have run.
             history.paused = []
             history.write(self._path)
         async with asyncio.TaskGroup() as group:
@@ -204,7 +204,7 @@ class _Conversation:
             raise ApprovalRequiredError(progress.waiting)
 
     async def _run_call(self, call: ToolCallPart, decision: Decision | None) -> None:
-        """Run one call and save its result at once. A call that waits for approval gets no result."""
+        """Run one tool call and save its result immediately. Save nothing if the call needs approval."""
         tool, arguments = self._tools.get(call.tool_name), read_arguments(call)
         outcome: Outcome = "failed"
         if decision and not decision.approved:
@@ -233,7 +233,7 @@ class _Conversation:
 def _build_parameters(
     model: Model, tools: Mapping[str, AgentTool], output: OutputConfig | None, turn: Turn
 ) -> ModelRequestParameters:
-    """Describe the tools and the output schema. Leave out tools that the provider's format cannot express."""
+    """Build a request's tool list and output schema. Omit tools whose schemas the provider cannot use."""
     parameters = ModelRequestParameters()
     for name, tool in tools.items():
         # In strict mode, a provider would allow no keys in a free-form object.
@@ -247,7 +247,7 @@ def _build_parameters(
         except (exceptions.UserError, LookupError, TypeError, AttributeError, RecursionError):
             turn.notify(f"the tool `{tool.name}` is left out, because the model cannot use its input schema")
     if output is not None:
-        # In Anthropic's own field for a schema, a map could only ever be empty.
+        # Anthropic's native structured output forces objects with arbitrary keys to be empty.
         is_native = (
             model.profile.get("supports_json_schema_output")
             and not _has_map(output.json_schema)

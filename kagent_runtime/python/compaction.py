@@ -1,4 +1,4 @@
-"""Make a conversation smaller, when a provider rejects its size or the Harness's settings ask for it."""
+"""Shorten a conversation if the provider rejects it as too large, or if `compaction` settings require it."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ _DROPPED: Final = "(Some earlier messages were removed, because they did not fit
 
 @dataclass(frozen=True, slots=True)
 class Compactor:
-    """Shortens the tool results of a conversation, and has `summarizer` summarize its oldest turns."""
+    """Shortens a conversation by cutting tool results and summarizing old turns with a model."""
 
     settings: Compaction
     summarizer: ModelCaller
 
     async def compact_if_due(self, history: History) -> None:
-        """Summarize old turns if the Harness's settings call for it. If that fails, change nothing."""
+        """Summarize old turns if a configured turn or token limit is reached. On failure, change nothing."""
         if (size := self._size_to_keep(history)) is None:
             return
         smaller = history.duplicate()
@@ -96,7 +96,7 @@ class Compactor:
 
 
 def _count_tokens(history: History) -> int:
-    """Estimate the size of the next request, starting from what the provider counted for the last one."""
+    """Estimate the tokens in the next model request, using the provider's count for the previous request."""
     match history.messages[-2:]:
         case [ModelResponse(usage=usage), latest] if usage.input_tokens:
             return usage.total_tokens + measure([latest]) // _CHARACTERS_PER_TOKEN

@@ -1,6 +1,6 @@
 """An agent's saved conversation, and the model requests that are derived from it.
 
-This is the model's memory. The history that users see is in the task logs, and is never shortened.
+Only the model reads this copy of the conversation. Users see the task logs, which are never shortened.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class History(BaseModel):
         self.messages.append(ModelRequest([UserPromptPart(text)]))
 
     def add_response(self, response: ModelResponse) -> None:
-        """Add a response, with valid UTF-8 text and an unused ID for each tool call."""
+        """Add a model response, repairing invalid Unicode and missing or duplicate tool call IDs."""
         used = {call.tool_call_id for call in _parts(self.messages) if isinstance(call, ToolCallPart)}
         for part in response.parts:
             if isinstance(part, TextPart | ThinkingPart):
@@ -105,7 +105,7 @@ class History(BaseModel):
             self.messages.append(response)
 
     def add_result(self, call: ToolCallPart, text: str, outcome: Outcome) -> None:
-        """Add the result of a call in the latest response."""
+        """Record the result of a tool call that the model made in its latest response."""
         part = ToolReturnPart(call.tool_name, _join_surrogates(text), call.tool_call_id, outcome=outcome)
         earlier = self.messages.pop().parts if isinstance(self.messages[-1], ModelRequest) else ()
         self.messages.append(ModelRequest([*earlier, part]))
@@ -168,8 +168,8 @@ class History(BaseModel):
     def remove_oldest(self, size: int) -> list[ModelMessage]:
         """Remove and return the oldest turns, until at most `size` characters remain.
 
-        If that is not enough, also remove the current turn's oldest tool calls and their results. Its prompt
-        and its latest step are always kept.
+        If that is not enough, also remove the current turn's oldest tool calls and their results. The user's
+        message and the latest tool calls are always kept.
         """
         starts = self.turns
         first = starts[
@@ -183,7 +183,7 @@ class History(BaseModel):
 
 
 def record_partial_reply(path: Path, text: str) -> None:
-    """Save reply text before the user sees it, so that the conversation in `path` keeps it after a crash."""
+    """Save reply text before the user sees it, so that the history in `path` keeps it after a crash."""
     with open(path.with_suffix(_PARTIAL_REPLY), "ab") as file:
         file.write(text.encode(errors="replace"))
 

@@ -31,12 +31,12 @@ _TOO_LARGE: Final = re.compile(
     r"|must be <= \d+\. given",
     re.IGNORECASE,
 )
-"""How providers and inference servers say that a request is too large, whatever their HTTP status."""
+"""Matches the error messages with which model servers reject a request as too large."""
 
 _END_OF_STREAM: Final = re.compile(rb'\ndata: ?\[DONE\]|"finish_reason": ?"\w')
 _DEFAULT_TIMEOUT: Final = 600.0
 _UNSTREAMED_MAX_TOKENS: Final = 16_384
-"""The default output limit for Claude with `stream: false`. Without a limit, pydantic-ai streams anyway."""
+"""Claude's default output token limit if `stream` is false. Without a limit, pydantic-ai streams anyway."""
 
 
 def import_provider(config: ModelConfig) -> None:
@@ -70,7 +70,7 @@ async def _add_trace_headers(request: httpx2.Request) -> None:
 
 
 async def _require_complete_stream(response: httpx2.Response) -> None:
-    """Make a Chat Completions stream fail if it breaks off.
+    """Make a Chat Completions stream raise an error if it ends before the response is complete.
 
     An OpenAI-compatible server may mark the end with only a finish reason or only `[DONE]`. The SDK hides
     `[DONE]`, so this function inspects the raw bytes.

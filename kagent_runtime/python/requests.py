@@ -41,7 +41,7 @@ class ModelCaller:
     async def send(
         self, request: list[ModelMessage], parameters: ModelRequestParameters | None = None
     ) -> ModelResponse:
-        """Return the model's response, retrying temporary failures until the first text has arrived.
+        """Return the model's response. Retry temporary failures, unless some text has already been shown.
 
         Raises:
             TurnError: The model failed.

@@ -1,5 +1,5 @@
-"""Run the agents of the `claude` and `codex` Harness variants on the CLIs that their SDKs bundle.
+"""Run `claude` and `codex` agents with the Claude Code and Codex CLIs, which ship with their Python SDKs.
 
-The CLI holds the conversation with the model. Its built-in tools are disabled, and it calls back into this
+The CLI sends the requests to the model. Its built-in tools are disabled, and it calls back into this
 process for every tool. See docs/design/decisions.md.
 """

@@ -39,7 +39,7 @@ class SdkEngine:
             )
 
     async def _answer(self, config: AgentConfig, binding: str, prompt: str, progress: Progress) -> str:
-        """Send `prompt` to an agent, or resume the agent if the user has decided on its tool calls."""
+        """Send `prompt` to an agent, or resume the agent if the user approved or denied its tool calls."""
         busy = asyncio.Lock()  # Shared agents take turns, because each CLI process needs up to 250 MB
         children = [self._shared_tool(child, progress, busy) for child in config.sub_agents]
         with span("invoke_agent", config.name):

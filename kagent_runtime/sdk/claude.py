@@ -59,7 +59,7 @@ _logger = logging.getLogger(__name__)
 
 
 class ClaudeSession(Session):
-    """One run of Claude Code. The history's entries are the lines of Claude Code's transcript."""
+    """One run of Claude Code. Each entry of `history` is a line of Claude Code's transcript file."""
 
     program = "Claude Code"
     _stop_reason = ""

@@ -1,6 +1,6 @@
 """Answer a message with Codex, through openai-codex and the `codex app-server` protocol.
 
-Codex's session files contain absolute paths, so a fork that copied them would write to the original's files.
+Codex's session files contain absolute paths, so a forked conversation would write to the original's files.
 Each message therefore gets an in-memory Codex thread, into which this module loads the saved conversation.
 """
 
@@ -86,8 +86,8 @@ _REASONS: Final = {
 class _Client(CodexClient):
     """A Codex client that delivers notifications and requests, in order, to an asyncio queue.
 
-    The SDK would answer each request on its only reader thread, so a slow tool call would block everything
-    else. Its default handler, which approves commands and file changes, is never reached.
+    The SDK's own client answers requests on its only reader thread, where a slow tool call would block all
+    other messages. This class also bypasses the SDK's handler that approves commands and file changes.
     """
 
     def __init__(self, config: CodexConfig) -> None:
@@ -124,7 +124,7 @@ class _Client(CodexClient):
 
 
 class CodexSession(Session):
-    """One run of Codex. The history's entries are input items of OpenAI's Responses API."""
+    """One run of Codex. Each entry of `history` is an input item in the format of OpenAI's Responses API."""
 
     program = "Codex"
 
@@ -333,8 +333,8 @@ def _configure(model: ModelConfig, home: Path) -> CodexConfig:
 def _catalog_entry(model: ModelConfig) -> dict[str, Any]:
     """Describe a model as text-only, with no built-in tools.
 
-    Codex's built-in catalog gives known models shell and patch tools. Only a custom catalog disables them.
-    Without a `context_window`, Codex never summarizes the conversation.
+    Codex gives shell and file-editing tools to the models in its built-in catalog, so we supply our own.
+    The entry has no `context_window`, so Codex never summarizes the conversation.
     """
     efforts = [model.reasoning_effort] if model.reasoning_effort else []
     return {

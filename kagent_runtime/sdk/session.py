@@ -2,7 +2,7 @@
 
 No CLI process runs while a task waits for approval. A call that needs approval gets a placeholder as its
 result, and the CLI is stopped before the model sees the placeholder. After the user's decision, the real
-result replaces it in the saved conversation, and a new CLI process continues from there.
+result replaces the placeholder in the saved conversation, and a new CLI process continues from there.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class History:
 
     Attributes:
         entries: The conversation, in the CLI's own format.
-        paused: The tool name and arguments of each call that has a placeholder as its result, by call ID.
+        paused: The tool name and arguments of each call that is waiting for approval, by call ID.
     """
 
     entries: list[dict[str, Any]] = field(default_factory=list)
@@ -74,7 +74,7 @@ class Session(ABC):
     def __init__(
         self, config: AgentConfig, binding: str, tools: Mapping[str, AgentTool], progress: Progress
     ) -> None:
-        """Load the conversation of the Shared agent named `binding`, or of the top agent if it is empty."""
+        """Load the conversation of the sub-agent named `binding`. An empty name selects the main agent."""
         self.config = config
         self.tools = tools
         self.usage = progress.turn.usage
@@ -139,7 +139,7 @@ class Session(ABC):
 
     @property
     def should_stop(self) -> bool:
-        """Whether the CLI must not call the model again, because a tool call paused or failed the task."""
+        """Whether the CLI must stop, because a tool call needs approval or raised an unexpected error."""
         return bool(self.history.paused or self._error)
 
     def start_response(self) -> None:
@@ -162,7 +162,7 @@ class Session(ABC):
     def save(self) -> None:
         """Write `history` to disk, if the model has responded to the current message.
 
-        Saving a message that the provider rejects would make every later turn fail too.
+        If a message that the provider rejected were saved, every later turn would resend it and fail.
         """
         if self._responded:
             saved = {"entries": self.history.entries, "paused": self.history.paused}
@@ -250,7 +250,7 @@ def cli_environment(home: Path) -> dict[str, str]:
     """Return the base environment for a CLI that keeps its files in `home`.
 
     Hundreds of variables change what the CLIs run or where they connect, so only network settings and cloud
-    credentials are inherited. The others are set to empty values, because the SDKs cannot unset them.
+    credentials are inherited. Other variables are set to empty values, because the SDKs cannot unset them.
     """
     (home / "tmp").mkdir()
     hidden = {name: "" for name in os.environ if not _INHERITED.fullmatch(name)}
