@@ -1,26 +1,21 @@
-"""Compare the Git fetcher with `git fetch`.
-
-`python -m bench.git_plugins FILE` fetches the plugins that a JSON file lists as URL and commit pairs.
-"""
+"""Compare the Git fetcher with `git fetch`."""
 
 from __future__ import annotations
 
 import json
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from bench.fetch_plugins import FILES, JOBS
 from bench.measure import PROGRAM, PYTHON, run
 from bench.repositories import CONFIG, HARNESS
 from bench.workspace import IDENTITY
 from kagent_render.manifests.packages.plugin import SCHEMA
 
-JOBS = 8
-FILES = 10
 BUDGET = 1.0
 RENDER_BUDGET = 1.5
 """The budget for a complete `render`, which does more work than the baseline."""
@@ -49,11 +44,16 @@ class Plugins:
     url: str
     commits: dict[str, str]
 
+    @property
+    def _environment(self) -> dict[str, str]:
+        """Put the fetcher's temporary clones on the same file system as the baseline's clones."""
+        return {"TMPDIR": str(self.directory)}
+
     def fetch(self) -> float:
         """Time the built-in fetcher in a new process."""
         list_file = self.directory / "plugins.json"
         list_file.write_text(json.dumps([[f"{self.url}/{name}", at] for name, at in self.commits.items()]))
-        return run(PYTHON, "-m", "bench.git_plugins", str(list_file)).seconds
+        return run(PYTHON, "-m", "bench.fetch_plugins", str(list_file), environment=self._environment).seconds
 
     def render(self) -> float:
         """Time a `render` of one agent per plugin, with an empty cache."""
@@ -66,7 +66,7 @@ class Plugins:
             AGENT.format(name=name, url=f"{self.url}/{name}", at=at) for name, at in self.commits.items()
         )
         (root / "agents.yaml").write_text(HARNESS.format(namespace="team", zeros=ZEROS) + "".join(agents))
-        environment = {"XDG_CACHE_HOME": str(cache)}
+        environment = self._environment | {"XDG_CACHE_HOME": str(cache)}
         return run(PROGRAM, "render", "-j", str(JOBS), str(root), environment=environment).seconds
 
     def fetch_with_git(self) -> float:
@@ -115,23 +115,3 @@ def _write_plugin(directory: Path, name: str) -> str:
         ["git", "-C", directory, "rev-parse", "HEAD"], capture_output=True, check=True, text=True
     )
     return head.stdout.strip()
-
-
-def main() -> int:
-    """Fetch the listed plugins and return 1 if any is incomplete."""
-    from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
-    from kagent_render.artifacts.git import GitFetcher
-    from kagent_render.artifacts.store import VendoredStore
-    from kagent_render.common.fs import MemoryFiles
-    from kagent_render.manifests.hub import ArtifactSource, GitSource
-    from kagent_render.manifests.packages.package import Package
-
-    origins = [GitSource(url, commit) for url, commit in json.loads(Path(sys.argv[1]).read_text())]
-    options = FetchOptions(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)
-    outcomes = resolve_sources([ArtifactSource(origin, "") for origin in origins], options)
-    complete = [isinstance(found, Package) and len(found.files) == FILES for found in outcomes.values()]
-    return 0 if all(complete) else 1
-
-
-if __name__ == "__main__":
-    raise SystemExit(main())

@@ -215,7 +215,7 @@ def git(directory: Path, size: Size) -> Iterator[Result]:
             ),
             (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.RENDER_BUDGET),
         ):
-            ratio = alternate(subject, plugins.fetch_with_git, size.rounds)
+            ratio = alternate(subject, plugins.fetch_with_git, 3 * size.rounds)
             yield ratio_result(label, ratio, budget, baseline)
 
 

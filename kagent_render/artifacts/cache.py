@@ -35,17 +35,6 @@ _FORMAT_VERSION: Final = 2
 """Part of every cache key. Increment it if a fetcher starts returning different files for a source."""
 
 
-class NoCache:
-    """An `ArtifactCache` that stores nothing."""
-
-    def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:  # noqa: ARG002
-        """Report a cache miss."""
-        return None
-
-    def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Do nothing, because caching is disabled."""
-
-
 class DiskCache:
     """A disk cache of artifacts. The caller must check that no other user can write to `directory.parent`."""
 

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from kagent_render.artifacts.cache import NoCache
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import format_size
@@ -78,6 +77,17 @@ class ArtifactCache(Protocol):
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
         """Save a downloaded artifact's files in the cache. A failure to save them is ignored."""
         ...
+
+
+class NoCache:
+    """An `ArtifactCache` that stores nothing."""
+
+    def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:  # noqa: ARG002
+        """Report a cache miss."""
+        return None
+
+    def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
+        """Do nothing, because caching is disabled."""
 
 
 @dataclass(frozen=True, slots=True)

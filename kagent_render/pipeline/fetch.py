@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kagent_render.artifacts.cache import DiskCache, NoCache
-from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
+from kagent_render.artifacts.cache import DiskCache
+from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, NoCache, resolve_sources
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.common.diagnostics.reasons import Reason

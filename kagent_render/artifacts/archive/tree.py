@@ -19,6 +19,7 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 
 _MAX_SEGMENT_BYTES: Final = 255
 _MAX_PATH_BYTES: Final = 1_024
+_CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")  # Unicode's Cc, Zl and Zp
 _DRIVE: Final = re.compile(r"[A-Za-z]:")
 # HFS+ ignores these characters when comparing names, so it treats `.g<U+200C>it` as `.git`.
 _IGNORED_BY_HFS: Final = dict.fromkeys(
@@ -116,7 +117,7 @@ def fold_path(path: str) -> str:
 def _check_characters(text: str) -> None:
     if not text:
         raise ArchiveError(Violation.EMPTY_NAME, text)
-    if any(unicodedata.category(char) in {"Cc", "Zl", "Zp"} for char in text):
+    if _CONTROL_CHARACTER.search(text):
         raise ArchiveError(Violation.CONTROL_CHARACTER, text)
     if "\\" in text:
         raise ArchiveError(Violation.BACKSLASH, text)
