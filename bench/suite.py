@@ -11,7 +11,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
+from bench import (
+    committed_revisions,
+    fetch_plugins,
+    git_plugins,
+    instance_store,
+    service_suite,
+    yaml_positions,
+)
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
@@ -209,7 +216,7 @@ def git(directory: Path, size: Size) -> Iterator[Result]:
     with git_plugins.serve_plugins(directory, size.plugins) as plugins:
         for label, subject, budget in (
             (
-                f"{size.plugins} Git plugins by commit, {git_plugins.JOBS} at a time",
+                f"{size.plugins} Git plugins by commit, {fetch_plugins.JOBS} at a time",
                 plugins.fetch,
                 git_plugins.BUDGET,
             ),

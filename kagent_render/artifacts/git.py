@@ -32,7 +32,7 @@ from kagent_render.manifests.source_identity import format_origin
 from kagent_render.sources.git.access import Access, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, ObjectError
 from kagent_render.sources.git.fetch import Clone
-from kagent_render.sources.git.local import Objects
+from kagent_render.sources.git.local import Objects, open_objects
 from kagent_render.sources.git.objects import TreeEntry, is_object_id, iter_tree, parse_commit
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
@@ -89,7 +89,7 @@ class GitFetcher:
 def read_commit(repository: Path, commit: str, path: str) -> Package:
     """Read the files under `path` from a local repository, with the same rules as for a download."""
     limits = SizeLimits()
-    with closing(Objects(repository)) as objects:
+    with closing(open_objects(repository)) as objects:
         root = parse_commit(commit, objects.read(commit, "commit")[1]).tree
         return _checkout(_TreeWalker(objects, root, limits).collect([path]), objects, limits)
 
@@ -101,7 +101,7 @@ def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Pa
     symlink can require another request. After too many requests, the whole commit is fetched instead.
     """
     clone.fetch(blobs="" in paths)
-    with closing(Objects(clone.directory)) as objects:
+    with closing(clone.open_objects()) as objects:
         root = parse_commit(clone.target, objects.read(clone.target, "commit")[1]).tree
         for _ in range(_MAX_BLOB_REQUESTS):
             entries = _TreeWalker(objects, root, limits).collect(paths)

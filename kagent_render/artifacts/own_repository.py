@@ -52,10 +52,10 @@ class OwnRepository:
         return (GitRunner(self._path).run(*arguments, accept=None).text or None) if self._path else None
 
     def _has_commit(self, commit: str) -> bool:
-        from kagent_render.sources.git.local import Objects
+        from kagent_render.sources.git.local import open_objects
 
         if self._path and commit not in self._commits and is_object_id(commit):
-            with suppress(RenderError, ValueError), closing(Objects(self._path)) as objects:
+            with suppress(RenderError, ValueError), closing(open_objects(self._path)) as objects:
                 self._commits[commit] = commit in objects
         return self._commits.get(commit, False)
 

@@ -18,9 +18,8 @@ from kagent_render.common.process import run_unattended
 from kagent_render.sources.git.access import Access, Settings
 from kagent_render.sources.git.command import sanitize_stderr
 from kagent_render.sources.git.errors import GitFetchError
+from kagent_render.sources.git.local import Objects
 from kagent_render.sources.git.objects import hash_name, is_object_id
-
-FETCHED_REF: Final = "refs/fetched/tip"
 
 _MAX_MEMORY_BYTES: Final = 1024 * MIB
 _MIN_ALLOCATION_BYTES: Final = 8 * MIB  # for Git's own buffers
@@ -119,12 +118,20 @@ class Clone:
         """The number of bytes that have been fetched."""
         return sum(path.stat().st_size for path in (self.directory / "objects/pack").iterdir())
 
-    def fetch(self, *, depth: int = 1, blobs: bool = True) -> None:
-        """Fetch `depth` commits of the history of `target`, and point `FETCHED_REF` to it.
+    def open_objects(self) -> Objects:
+        """Return a reader for the fetched objects. The caller must close it."""
+        from dulwich.object_format import get_object_format
+        from dulwich.object_store import DiskObjectStore
+
+        object_format = get_object_format(hash_name(self.target))
+        return Objects(DiskObjectStore(self.directory / "objects", object_format=object_format))
+
+    def fetch(self, *, depth: int = 1, blobs: bool = True, ref: str = "") -> None:
+        """Fetch `depth` commits of the history of `target`, and point `ref` to it if one is given.
 
         With `blobs=False`, a server that supports filters sends only commits and trees.
         """
-        self._fetch([f"+{self.target}:{FETCHED_REF}"], f"--depth={depth}", settings=() if blobs else _PARTIAL)
+        self._fetch([f"+{self.target}:{ref}"], f"--depth={depth}", settings=() if blobs else _PARTIAL)
         self._depth = depth
 
     def fetch_blobs(self, blobs: Collection[str]) -> None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kagent_render.sources.git.errors import ObjectError, RefError
 from kagent_render.sources.git.objects import (
@@ -19,35 +20,30 @@ from kagent_render.sources.git.objects import (
 )
 from kagent_render.sources.git.repository import RepositoryError, open_repository
 
+if TYPE_CHECKING:
+    from dulwich.object_store import BaseObjectStore
+    from dulwich.repo import Repo
+
 _KINDS: Final = {1: "commit", 2: "tree", 3: "blob", 4: "tag"}
 
 
 class Objects:
-    """The refs and objects of the repository containing `path`. Raises RepositoryError if there is none."""
+    """Reads objects from a dulwich object store and verifies them."""
 
-    def __init__(self, path: Path) -> None:
-        self._repository = open_repository(path)
+    def __init__(self, store: BaseObjectStore) -> None:
+        self._store = store
 
     def __contains__(self, object_id: str) -> bool:
         from dulwich.objects import ObjectID
 
-        return ObjectID(object_id.encode()) in self._repository.object_store
-
-    def resolve(self, name: str) -> str | None:
-        """Return the object ID that a full ref name points to, or None."""
-        from dulwich.refs import Ref, SymrefLoop
-
-        try:
-            return self._repository.refs[Ref(name.encode())].decode(errors="replace")
-        except (KeyError, ValueError, OSError, SymrefLoop):
-            return None
+        return ObjectID(object_id.encode()) in self._store
 
     def read(self, object_id: str, *kinds: str) -> tuple[str, bytes]:
         """Return an object's type and content. Raises ObjectError unless it is intact and one of `kinds`."""
         from dulwich.objects import ObjectID
 
         try:
-            number, data = self._repository.object_store.get_raw(ObjectID(object_id.encode()))
+            number, data = self._store.get_raw(ObjectID(object_id.encode()))
         except KeyError:
             raise ObjectError(f"the object `{object_id}` is missing from the repository") from None
         except Exception:  # dulwich's errors for damaged files share no base class
@@ -68,7 +64,12 @@ class Objects:
 
     def close(self) -> None:
         """Close the repository's pack files."""
-        self._repository.close()
+        self._store.close()
+
+
+def open_objects(path: Path) -> Objects:
+    """Open the objects of the repository that contains `path`. Raises RepositoryError if there is none."""
+    return Objects(open_repository(path).object_store)
 
 
 class LocalRepository:
@@ -90,10 +91,11 @@ class LocalRepository:
         if not self.path.is_dir():  # otherwise a repository in a parent directory could be opened
             raise RefError(f"the directory `{self.path}` does not exist")
         try:
-            self._opened = Objects(self.path)
+            repository = open_repository(self.path)
         except RepositoryError as error:
             raise RefError(str(error)) from None
-        object_id = next(filter(None, map(self._opened.resolve, self._names)), None)
+        self._opened = Objects(repository.object_store)
+        object_id = _resolve_first(repository, self._names)
         if object_id is None:
             raise RefError(f"{self.description} does not exist")
         try:
@@ -138,3 +140,13 @@ class LocalRepository:
         if self._opened is None:
             raise RefError(f"{self.description} has not been read yet")
         return self._opened
+
+
+def _resolve_first(repository: Repo, names: Sequence[str]) -> str | None:
+    """Return the object ID of the first ref in `names` that exists, or None."""
+    from dulwich.refs import Ref, SymrefLoop
+
+    for name in names:
+        with suppress(KeyError, ValueError, OSError, SymrefLoop):
+            return repository.refs[Ref(name.encode())].decode(errors="replace")
+    return None

@@ -17,11 +17,12 @@ from kagent_render.common.diagnostics.redaction import is_ssh_address, redact_ur
 from kagent_render.common.net import MIB, FetchContext, SizeLimits
 from kagent_render.sources.git.access import Access, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, RefError
-from kagent_render.sources.git.fetch import FETCHED_REF, Clone, list_refs
+from kagent_render.sources.git.fetch import Clone, list_refs
 from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, expand_ref
 
 _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
+_FETCHED_REF: Final = "refs/fetched/tip"
 _MAX_UPDATES: Final = 50
 """The number of fetched commits after which the clone is recreated. Each fetch makes reading slower."""
 
@@ -40,7 +41,7 @@ class RemoteRepository(LocalRepository):
         self._remote_names = expand_ref(ref)
         path, lock = _claim_path(directory)
         weakref.finalize(self, os.close, lock)
-        super().__init__(path, FETCHED_REF)
+        super().__init__(path, _FETCHED_REF)
         self.description = f"`{ref}` of `{_describe(url)}`"
         self._url = url
         self._context = context or _DEFAULT_CONTEXT
@@ -67,7 +68,7 @@ class RemoteRepository(LocalRepository):
             self._deepened = True
             with self._using_clone() as clone:
                 try:
-                    clone.fetch(depth=MAX_HISTORY_DEPTH + 1, blobs=False)
+                    clone.fetch(depth=MAX_HISTORY_DEPTH + 1, blobs=False, ref=_FETCHED_REF)
                 except GitFetchError as error:
                     if error.reason is not Reason.ARTIFACT_TOO_LARGE:
                         raise
@@ -90,7 +91,7 @@ class RemoteRepository(LocalRepository):
                 self._clone = Clone(self.path, target, access, self._context)
         with self._using_clone() as clone:
             clone.target, clone.access = target, access
-            clone.fetch(blobs=False)
+            clone.fetch(blobs=False, ref=_FETCHED_REF)
 
     @contextmanager
     def _using_clone(self) -> Iterator[Clone]:
