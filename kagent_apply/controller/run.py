@@ -157,6 +157,9 @@ class Controller:
             return Failure(Condition.COMPATIBLE, "BackendIncompatible", f"{error.message}; {error.hint}")
         if not pair.problem:
             return None
+        if images := revision.placeholder_images():
+            problem = f"the digest of `{min(images)}` is all zeros; set a real image, and render again"
+            return Failure(Condition.PREPARED, "PlaceholderDigest", problem)
         if self.index.is_rejected(pair.agent):
             return Failure(Condition.PREPARED, "ActorTemplateRejected", pair.problem)
         return Failure(Condition.PREPARED, "ActorTemplatePending", pair.problem, is_final=False)

@@ -12,6 +12,7 @@ from enum import IntEnum, StrEnum
 from typing import Any, Final
 
 _AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
+_PLACEHOLDER_IMAGE: Final = re.compile(r"([\w./:-]+)@sha256:0{64}")
 
 RandomBytes = Callable[[int], bytes]
 """A secure random source, such as `secrets.token_bytes`."""
@@ -165,6 +166,10 @@ class PreparedRevision:
     labels: Mapping[str, str]
     members: tuple[PreparedMember, ...]
     skills: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+
+    def placeholder_images(self) -> set[str]:
+        """Return the names of the images that have an all-zero digest, which no cluster can pull."""
+        return {name for it in self.members for name in _PLACEHOLDER_IMAGE.findall(it.manifest.decode())}
 
 
 class MemberProgress(StrEnum):

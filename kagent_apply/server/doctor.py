@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import shutil
 import tempfile
 import time
@@ -42,7 +41,6 @@ from kagent_render.sources.git.errors import RefError
 
 _TIMEOUT_SECONDS: Final = 5.0
 _MIN_FREE_BYTES: Final = 1 << 20
-_PLACEHOLDER_IMAGE: Final = re.compile(r"[\w./:-]+@sha256:0{64}")
 _WORKER_POOLS: Final = kubernetes.Resource("ate.dev", "workerpools", ("v1", "v1alpha1"))
 
 
@@ -222,11 +220,10 @@ class _Doctor:
                 yield Finding("failed", f"no WorkerPool with workers matches `{name}`", hint)
 
     def check_images(self) -> Findings:
-        manifests = (member.manifest.decode() for it in self._revisions.values() for member in it.members)
-        placeholders = sorted({image for text in manifests for image in _PLACEHOLDER_IMAGE.findall(text)})
+        placeholders = sorted({image for it in self._revisions.values() for image in it.placeholder_images()})
         for image in placeholders:
             hint = "set your own image and tag, then run `kagent-render upgrade`"
-            yield Finding("failed", f"the digest of `{image.partition('@')[0]}` is all zeros", hint)
+            yield Finding("failed", f"the digest of `{image}` is all zeros", hint)
         if self._revisions and not placeholders:
             yield Finding("ok", "no image has a placeholder digest")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replic
 from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
 from tests.running import copy_example, run, tree
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -54,6 +56,18 @@ def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, t
 
     replica.substrate.default = True
     assert (replica.run().serving("reviewer"), statuses(cluster, "reviewer")) == (new, all_true)
+
+
+def test_placeholder_image_stalls_the_sync(cluster: Cluster, tmp_path: Path) -> None:
+    root = shutil.copytree(REPOSITORY / "examples" / V1, tmp_path / "agents")
+    harness = root / "agents" / "python-runtime.yaml"
+    harness.write_text(harness.read_text().replace("0123456789abcdef", "0" * 16))
+    assert run("render", "--offline", ".", cwd=root).status == 0
+    cluster.apply(objects(tree(root), "reviewer"))
+    replica = Replica(cluster, tmp_path)
+    replica.substrate.default = False
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "PlaceholderDigest")
+    assert "registry.example.com/agent-runtime" in cluster.conditions("reviewer")["Stalled"]["message"]
 
 
 def _foreign_secret(lock: Lock) -> Lock:
