@@ -145,7 +145,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         except OSError as error:
             await abort(context, "FAILED_PRECONDITION", f"cannot use the data directory: {error.strerror}")
         if log.position(message.message_id) is None:
-            await abort(context, "FAILED_PRECONDITION", "the task was started by a different message")
+            await abort(context, "FAILED_PRECONDITION", "this task ID already belongs to another message")
         return log
 
     async def _attach(self, task_id: str, context: ServicerContext) -> EventLog:

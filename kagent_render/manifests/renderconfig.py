@@ -229,7 +229,10 @@ class SubstrateSpec(StrictModel):
     """Namespace of the WorkerPools on `ateapi/v1`. Defaults to each agent's namespace."""
     resources: ResourcesSpec | None = None
     preview_gates: list[Literal["PerTemplateSnapshotLocation"]] | None = None
-    """Substrate preview features to use on `ateapi/v1`. With `[]`, Substrate picks the snapshot location."""
+    """Substrate preview features to use on `ateapi/v1`.
+
+    The only one lets each ActorTemplate set its snapshot location. It is on by default; `[]` turns it off.
+    """
 
 
 class ImagesSpec(StrictModel):

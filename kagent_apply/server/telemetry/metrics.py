@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -200,7 +201,7 @@ class Metrics:
 _Key = TypeVar("_Key")
 
 
-class _StoreMetrics(Collector, Generic[_Key]):
+class _StoreMetrics(Collector, ABC, Generic[_Key]):
     """Base class for gauges that come from one query to the store. All replicas report the same totals."""
 
     def __init__(
@@ -220,8 +221,8 @@ class _StoreMetrics(Collector, Generic[_Key]):
             return
         yield self._describe(counts)
 
-    def _describe(self, counts: Mapping[_Key, int]) -> Metric:
-        raise NotImplementedError
+    @abstractmethod
+    def _describe(self, counts: Mapping[_Key, int]) -> Metric: ...
 
     def _start_query(self) -> Future[Mapping[_Key, int]]:
         """Return a future for the store's instance counts, reusing a recent or still running query."""

@@ -214,9 +214,7 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
     """Warn if a plugin's image lacks files, or its `plugin.yaml` has a name other than the AgentPlugin's."""
     problems = [note] if note else []
     if manifest.name not in ("", plugin.name):
-        problems.append(
-            f"`plugin.yaml` says `{manifest.name}`, so the agent looks up the skills under that name"
-        )
+        problems.append(f"`plugin.yaml` has the name `{manifest.name}` instead of `{plugin.name}`")
     if problems:
         yield _image_warning(
             plugin,

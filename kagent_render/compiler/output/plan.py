@@ -59,7 +59,7 @@ def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]
     `manifests` is keyed by ActorTemplate name. A generated kustomization lists the manifests and the lock.
 
     Raises:
-        ValueError: A name cannot be used in a path.
+        ValueError: One of the names is not safe to use in a file path.
     """
     paths = {manifest_path(pair, name).removeprefix(f"{pair}/"): text for name, text in manifests.items()}
     files = {LOCK: lock, **paths}
@@ -82,7 +82,7 @@ def plan_output(
             Without it, Flux would apply the locks when it scans a parent directory for manifests.
 
     Raises:
-        ValueError: A name cannot be used in a path.
+        ValueError: One of the names is not safe to use in a file path.
     """
     by_owner, kept = dict(rendered), frozenset(kept)
     files: dict[str, bytes] = {}

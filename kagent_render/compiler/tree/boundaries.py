@@ -157,6 +157,8 @@ def _duplicate_name_error(
     if (first[0].template.key, first[1]) == (template.key, tool):
         # The same template is bound twice, so renaming its binding would not help.
         hint = f"set `isolation: Dedicated` on binding `{node.path}`"
+        if template.is_v1:
+            hint = f"remove the sub-agent `{node.path}`, or give it a template of its own"
     return template.document.diagnostic(
         Reason.DUPLICATE_BINDING_NAME,
         ("spec", "tools", tool, "agent", "name"),

@@ -1,11 +1,13 @@
 """Runtime boundaries, the limit on Shared nesting, and binding names."""
 
+from dataclasses import replace
+
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.compiler.tree.boundaries import check_binding_names, fold_name
-from kagent_render.manifests.hub import AgentTemplate
+from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate
 from tests.compiler.tree.build import DEDICATED, MCP, bind, graph_of, harness, summarize, template
 
 LEAF = template("leaf")
@@ -232,6 +234,14 @@ def test_collision_from_reused_template_suggests_dedicated(snapshot: SnapshotAss
     root = template("r", bind("c", "one"), bind("c", "two"))
     (diagnostic,) = graph_of("r", harness(), root, shared_child("x"), template("leaf")).diagnostics
     assert (diagnostic.message, diagnostic.hint) == snapshot
+
+
+def test_collision_hint_for_kagent_1_0_does_not_name_the_isolation_field() -> None:
+    root = template("r", bind("c", "one"), bind("c", "two"))
+    child = shared_child("x")
+    child = replace(child, ref=replace(child.ref, api_version=KAGENT_V1))
+    (diagnostic,) = graph_of("r", harness(), root, child, template("leaf")).diagnostics
+    assert diagnostic.hint == "remove the sub-agent `two`, or give it a template of its own"
 
 
 def test_name_errors_in_reused_template_are_reported_once() -> None:
