@@ -25,6 +25,8 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import SqlStore
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.common.formats.json import CanonicalFormError, json_digest
@@ -87,8 +89,11 @@ class ClusterSource:
     name = "the cluster"
     root: str | None = None
 
-    def __init__(self, api: Kubernetes, skills: RepositorySkills | None) -> None:
+    def __init__(
+        self, api: Kubernetes, skills: RepositorySkills | None, store: SqlStore | None = None
+    ) -> None:
         self._api = api
+        self._store = store
         self._skills = skills
         self.state = AppliedState()
 
@@ -110,7 +115,7 @@ class ClusterSource:
         self.state = AppliedState(version, revisions, templates)
         if version == before.commit:
             return before
-        pairs = {it.agent: _pair_entry(it.agent, it.result) for it in revisions if it.agent}
+        pairs = {it.agent: self._entry(it.agent, it) for it in revisions if it.agent}
         return CommitSnapshot(version, pairs)
 
     def can_serve(self, revision: PreparedRevision) -> bool:
@@ -132,6 +137,21 @@ class ClusterSource:
                 message = f"ActorTemplate `{revision.agent.namespace}/{member.actor_template}` has failed"
                 raise DriverRejectedError(message, f"check its status, then delete it and {_APPLY_HINT}")
         return all(status.get("phase") == "Ready" for status in statuses)
+
+    def _entry(self, agent: AgentName, applied: AppliedRevision) -> PairEntry:
+        """Describe an agent. A new replica finds its previous revision through the status and the store."""
+        if isinstance(applied.result, Failure):
+            entry = PairEntry(agent, "", "", None, applied.result.message)
+        else:
+            entry = PairEntry(agent, "", applied.result.revision.revision, applied.result)
+        serving = (applied.value.get("status") or {}).get("servingRevision")
+        if self._store is None or not serving or serving == entry.committed:
+            return entry
+        try:
+            previous = self._store.revision(agent, serving, with_skills=True)
+        except StoreError as error:
+            raise RefError(f"cannot look up a previous revision: {error.message}") from None
+        return replace(entry, previous=previous) if previous and self.can_serve(previous) else entry
 
     def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:
         """Return a revision's ActorTemplate objects, if its Substrate version stores them in Kubernetes."""
@@ -175,7 +195,7 @@ class ClusterSource:
         try:
             return self._skills.attach(verified) if self._skills else verified
         except RenderError as error:
-            message = f"cannot load a skill: {error.message}; vendor it in the repository that `--repo` names"
+            message = f"cannot load a skill: {error.message}; give the server access to the skill's source"
             return Failure(Condition.RESOLVED_REFS, "SkillUnavailable", message, is_final=False)
 
 
@@ -197,12 +217,6 @@ def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> by
     identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path
     built = target.build_object(boundary.actor_template, identity, target.hashed_spec(value) or {}, True)
     return dump_yaml({**built, "spec": value.get("spec")}).encode()
-
-
-def _pair_entry(agent: AgentName, result: VerifiedRevision | Failure) -> PairEntry:
-    if isinstance(result, Failure):
-        return PairEntry(agent, "", "", None, result.message)
-    return PairEntry(agent, "", result.revision.revision, result)
 
 
 def _version(value: Object) -> Any:

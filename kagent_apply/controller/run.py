@@ -57,7 +57,7 @@ class Controller:
         self._drivers = drivers
         self._on_revision = on_revision
         self._on_event = on_event
-        self._source = ClusterSource(api, skills)
+        self._source = ClusterSource(api, skills, store)
         self._writer = StatusWriter(api, on_event)
         self._collector = GarbageCollector(
             api,

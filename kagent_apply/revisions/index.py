@@ -290,7 +290,7 @@ class RevisionIndex:
 
     def _pair_view(self, agent: AgentName) -> PairView:
         found, served = self._snapshot.pairs[agent], self._served.get(agent)
-        serving = served.committed.revision if served else None
+        serving = served.committed.revision if served else found.previous
         attempt = self._attempt(found)
         problem = found.problem or (attempt.problem if attempt else "")
         untried = not problem and not (attempt and attempt.ready)

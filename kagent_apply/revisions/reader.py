@@ -50,6 +50,7 @@ class PairEntry:
         problem: Why the agent's files are invalid in this commit.
         withdrawn: Whether the agent was deleted from Git and later added back with invalid files.
             New instances must not fall back to a revision from before the deletion.
+        previous: The revision that other replicas serve until `candidate` is ready, if it is known.
     """
 
     agent: AgentName
@@ -58,6 +59,7 @@ class PairEntry:
     candidate: VerifiedRevision | None
     problem: str = ""
     withdrawn: bool = False
+    previous: PreparedRevision | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -204,10 +204,15 @@ class SqlStore:
         """Release all operation leases of the replica `holder`, and return how many it had."""
         return self._write(queries.RELEASE_OPERATIONS.where(INSTANCE.c.holder == holder))
 
-    def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
+    def revision(
+        self, agent: AgentName, revision: str, *, with_skills: bool = False
+    ) -> PreparedRevision | None:
         """Look up a revision. Revisions are kept until their last instance or checkpoint is deleted."""
         rows = self._read(_FIND_REVISION, target_key=revision_key(agent, revision))
-        return read_revision(rows) if rows else None
+        if not rows or not with_skills:
+            return read_revision(rows) if rows else None
+        skills = self._read(select(PREPARED_SKILL).filter_by(revision_key=revision_key(agent, revision)))
+        return replace(read_revision(rows), skills={row["digest"]: row["archive"] for row in skills})
 
     def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
         """Look up the archive of one of a revision's skills."""

@@ -151,7 +151,7 @@ spec:
           secretName: kagent-apply-git
           defaultMode: 0440
           optional: true
-      # A cache of Git data. All durable state is in the database.
+      # A cache of Git data and revisions. All durable state is in the database.
       - name: state
         emptyDir:
           sizeLimit: 1Gi

@@ -132,7 +132,9 @@ class Replica:
             Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given}),
             RevisionCache(state),
             skills,
-            cast("Any", SimpleNamespace(actor_templates=lambda: self.in_use())),
+            cast(
+                "Any", SimpleNamespace(actor_templates=lambda: self.in_use(), revision=lambda *_, **__: None)
+            ),
             cast("Any", lambda _target: self.substrate),
             self.templates,
             lambda _event: None,

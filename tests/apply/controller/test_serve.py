@@ -78,6 +78,33 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
     assert "Traceback" not in server.log_text
 
 
+def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    repository, old = (
+        commit(write(tmp_path / "repository", edition(1, V1))),
+        revision("coordinator", edition(1, V1)),
+    )
+    flags = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo")
+    flags += ("--repo", str(repository), "--store", f"sqlite:///{tmp_path}/store.sqlite")
+    cluster.apply(objects(edition(1, V1)))
+    with running(tmp_path / "first", *flags) as server:
+        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        server.reply("create", *AGENT)
+        broken = objects(edition(2, V1), "coordinator")[-1]
+        del broken["spec"]["target"]
+        cluster.apply([broken])
+        wait_for(lambda: cluster.reason("coordinator") == "LockInvalid")
+        assert server.end(signal.SIGTERM) == 0
+    with running(tmp_path / "second", *flags) as server:
+        server.until("loaded the applied revisions")
+        instance = server.reply("create", *AGENT)["agentInstance"]
+        assert instance["preparedRevision"] == old
+        assert "hello" in server.call("send", instance["id"], "hello").out
+        assert server.end(signal.SIGTERM) == 0
+    assert cluster.revision("coordinator")["status"]["servingRevision"] == old
+
+
 def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> None:
     files, control, password = edition(1, V1), V1Control(), "a-password-of-the-user"
     Upstream.make(tmp_path / "served" / "agents").commit(files)
