@@ -5,7 +5,7 @@ branding:
   color: blue
 inputs:
   path:
-    description: Directory in which to look for project roots
+    description: Directory in which to look for projects
     default: "."
   strict:
     description: Treat warnings as errors

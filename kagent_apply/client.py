@@ -410,11 +410,6 @@ class Client:
         request = revisions_pb2.ListRevisionsRequest(namespace=namespace)
         return self._list(request, revisions_pb2.ListRevisionsResponse, "pairs", limit)
 
-    def list_templates_in_use(self, namespace: str) -> list[str]:
-        """Return the names of the ActorTemplates that are used by any user's instances or checkpoints."""
-        request = revisions_pb2.ListActorTemplatesInUseRequest(namespace=namespace)
-        return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
-
     def _list_namespaced(
         self, request: Any, response_type: type[ResponseT], field: str, limit: int
     ) -> ResponseT:

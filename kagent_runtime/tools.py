@@ -36,7 +36,8 @@ MAX_RESULT_LENGTH: Final = 100_000
 """The length, in characters, to which a tool result is cut before it is saved."""
 
 _SKILL_FILE: Final = "SKILL.md"
-_OMISSION: Final = re.compile(r"\n\[… ([0-9]{1,12}) characters were left out …\]\n")
+_MARKER: Final = "\n[… {} characters were left out …]\n"
+_OMISSION: Final = re.compile("([0-9]{1,12})".join(map(re.escape, _MARKER.split("{}"))))
 
 
 class ToolError(Exception):
@@ -133,7 +134,7 @@ def shorten(text: str, length: int) -> str:
     head, tail = length * 2 // 3, len(text) - length // 3
     # Text that is cut a second time has its first marker in the middle.
     missing = tail - head + sum(int(it[1]) - len(it[0]) for it in _OMISSION.finditer(text, head, tail))
-    return f"{text[:head]}\n[… {missing} characters were left out …]\n{text[tail:]}"
+    return text[:head] + _MARKER.format(missing) + text[tail:]
 
 
 def shared_tool(child: AgentConfig, answer: Callable[[str], Awaitable[str]]) -> AgentTool:

@@ -368,4 +368,4 @@ def _within(root: str, scope: Scope) -> bool:
 
 def _duplicate_pair_message(locations: Iterable[PairLocation]) -> str:
     roots = " and ".join(f"`{sanitize_text(location.root or '.')}`" for location in locations)
-    return f"the agent is rendered by more than one project: {roots}; select one with `serve --root`"
+    return f"the agent is rendered by more than one project: {roots}; select one with `serve --path`"

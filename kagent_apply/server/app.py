@@ -75,7 +75,7 @@ class RunningServer:
         self._drained: bool | None = None
 
     def reload(self) -> None:
-        """Reload the access control files, reopen the audit log and trigger a Git poll."""
+        """Reload the access control and Secret files, reopen the audit log and trigger a Git poll."""
         self._components.reload()
 
     def update(self, creator: str, name: InstanceName) -> None:

@@ -285,7 +285,7 @@ def convert_startup_errors() -> Iterator[None]:
 def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcRecord) -> None:
     if audit:
         audit.write(record)
-    reporter.on_rpc(record.method, record.status, record.seconds, record.incident, record.cause)
+    reporter.on_rpc(record)
 
 
 def model_overrides(settings: Settings) -> Overrides:

@@ -159,7 +159,7 @@ class _Doctor:
             hint = "commit the output of `kagent-render render`, and have Argo CD or Flux apply it"
         else:
             source = components.open_commit_reader(settings, self._scratch)
-            hint = "commit the output of `kagent-render render`, and check `--repo`, `--ref` and `--root`"
+            hint = "commit the output of `kagent-render render`, and check `--repo`, `--ref` and `--path`"
         try:
             snapshot = source.poll(CommitSnapshot("", {}))
         except RefError as error:

@@ -30,7 +30,6 @@ class RevisionHandlers:
         """Return each RevisionService RPC with its handler, for registration with the gRPC listener."""
         return (
             unary_method(api.ListRevisionsRequest, self.list),
-            unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
             unary_method(api.ListNamespacesRequest, self.namespaces),
             unary_method(api.UpdateInstanceRequest, self.update, waits=True),
         )
@@ -55,15 +54,6 @@ class RevisionHandlers:
             if visible or self._may_see_ref_problem(namespace, call)
             else "",
         )
-
-    def in_use(
-        self, request: api.ListActorTemplatesInUseRequest, call: RpcContext
-    ) -> api.ListActorTemplatesInUseResponse:
-        """Return the names of the ActorTemplates that are used by any user's instances in a namespace."""
-        namespace = require_valid([*validate_namespace(request.namespace)] or request).namespace
-        call.authorize(Verb.LIST, namespace)  # No `all-creators` needed: owners are not revealed.
-        names = self.dependencies.store.actor_templates().get(namespace, ())
-        return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
 
     def namespaces(self, _request: api.ListNamespacesRequest, call: RpcContext) -> api.ListNamespacesResponse:
         """Return the namespaces that contain instances, if the caller may list them.

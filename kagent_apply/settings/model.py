@@ -41,7 +41,7 @@ def _matching(pattern: str, expected: str) -> AfterValidator:
     return AfterValidator(validate)
 
 
-def _validate_root(text: str) -> str:
+def _validate_path(text: str) -> str:
     if text.startswith("/") or ".." in text.split("/"):
         raise ValueError("must be relative to the top of the repository, such as `envs/staging` or `.`")
     return text and posixpath.normpath(text)
@@ -96,7 +96,7 @@ class Settings(BaseModel):
 
     repo: str = _agents(".", "PATH|URL", "Git repository, or a project directory in one.")
     ref: str = _agents("HEAD", "REF", "Branch, tag or commit to serve.")
-    root: Annotated[str, AfterValidator(_validate_root)] = _agents(
+    path: Annotated[str, AfterValidator(_validate_path)] = _agents(
         "", "PATH", "Serve only the project in this directory of the repository."
     )
     poll: Seconds = _agents(30.0, "SECONDS", "Time between polls for changes; capped at 10 with --cluster.")
@@ -199,7 +199,7 @@ class Settings(BaseModel):
     @property
     def project_root(self) -> str | None:
         """The selected project's directory, which is empty for the top level, or None for all projects."""
-        return {"": None, ".": ""}.get(self.root, self.root)
+        return {"": None, ".": ""}.get(self.path, self.path)
 
     @property
     def poll_seconds(self) -> float:
@@ -236,23 +236,23 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
         if "://" in settings.repo or is_ssh_address(settings.repo)
         else str(_find_repository_root((cwd / settings.repo).resolve()))
     )
-    identity = "\0".join(filter(None, (repository, settings.ref, settings.root)))
+    identity = "\0".join(filter(None, (repository, settings.ref, settings.path)))
     digest = hashlib.sha256(identity.encode(errors="surrogateescape")).hexdigest()[:12]
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", Path(repository).name).strip(".-")[:40] or "repository"
     return state_home(environment, home) / f"{name}-{digest}"
 
 
 def select_project(settings: Settings) -> Settings:
-    """Return `settings` with `root` set to the project's directory, if `repo` is a project inside a clone.
+    """Return `settings` with `path` set to the project's directory, if `repo` is a project inside a clone.
 
     The default `repo`, `.`, selects the whole repository, even if the current directory is a project.
     """
     path = Path(settings.repo)
-    if settings.root or settings.repo == "." or not os.path.isfile(path / CONFIG_FILE):  # noqa: PTH113
+    if settings.path or settings.repo == "." or not os.path.isfile(path / CONFIG_FILE):  # noqa: PTH113
         return settings
     directory = path.resolve()
     root = "/".join(directory.relative_to(_find_repository_root(directory)).parts)
-    return settings.model_copy(update={"root": root})
+    return settings.model_copy(update={"path": root})
 
 
 def _find_repository_root(directory: Path) -> Path:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -16,7 +17,7 @@ from kagent_render.cli.options import CI_FORMATS, FORMATS
 from kagent_render.common.diagnostics import ci, markdown
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.running import copy_example, run
+from tests.running import run
 from tests.support import REPOSITORY, go_program
 
 _PAGE = read_page("docs/guides/ci.md")
@@ -184,7 +185,7 @@ def test_lists_formats_with_limits() -> None:
 
 
 def test_verify_example(tmp_path: Path) -> None:
-    copy_example(tmp_path / "examples/incident")
+    shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "examples/oncall")
     ((command, expected),) = console_commands(_PAGE, "verify")
     status, output = run_command(command, tmp_path)
     assert status == 0

@@ -9,13 +9,13 @@ from shutil import copytree
 from kagent_render.cli.graph import FORMATS
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import read_page
-from tests.running import EXAMPLE
+from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/inspecting.md")
 
 
 def test_console_examples(tmp_path: Path) -> None:
-    copytree(EXAMPLE, tmp_path / "examples" / "incident")
+    copytree(REPOSITORY / "examples/oncall", tmp_path / "examples/oncall")
     steps = list(console_commands(_PAGE, "graph"))
     assert steps
     for command, expected in steps:

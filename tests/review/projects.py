@@ -9,7 +9,6 @@ from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.compiler.agentplugin.component import render_platform_agent
 from kagent_render.compiler.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.compiler.capabilities.loader import load_catalog
-from kagent_render.compiler.lock.io import seal_lock
 from kagent_render.compiler.lock.pin import pin_pair
 from kagent_render.compiler.prepare import Preparation, prepare
 from kagent_render.compiler.records import read_records
@@ -27,6 +26,7 @@ from kagent_render.review.facts import (
     pair_facts,
 )
 from kagent_render.sources.discovery import discover_sources
+from tests.compiler.lock.locks import seal_lock
 
 Edit = tuple[str, str, str]
 """A file name, a text that occurs once in the file, and its replacement."""

@@ -13,6 +13,7 @@ from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import AgentName, Instance
 from kagent_apply.revisions import status as revisions
+from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.logs import Deduplicator
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure
@@ -53,14 +54,15 @@ class EventReporter:
         self._deduplicator = Deduplicator()
         self._synced = False
 
-    def on_rpc(self, method: str, status: str, seconds: float, incident: str = "", cause: str = "") -> None:
-        """Log a completed RPC at debug level, or at error level if it had an internal error.
-
-        For an internal error, `incident` is an ID for finding the log line, and `cause` says what failed.
-        """
-        fields: dict[str, object] = {"method": method, "status": status, "seconds": round(seconds, 3)}
-        if incident:
-            _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "cause": cause})
+    def on_rpc(self, record: RpcRecord) -> None:
+        """Log a completed RPC. Only internal errors and operators' actions are above debug level."""
+        fields = {"method": record.method, "status": record.status, "seconds": round(record.seconds, 3)}
+        if record.incident:
+            cause = {"incident": record.incident, "cause": record.cause}
+            _RPC_LOG.error("internal error in RPC", extra=fields | cause)
+        elif record.owner and record.caller:
+            names = {"operator": record.caller.subject, "owner": record.owner, "instance": record.name}
+            _RPC_LOG.info("operator called another user's instance", extra=fields | names)
         else:
             _RPC_LOG.debug("RPC finished", extra=fields)
 
@@ -135,7 +137,7 @@ class EventReporter:
             case revisions.CommitRead(commit, 0):
                 hint = (
                     "render for a target that `kagent-apply` runs, and commit the output; check that"
-                    " the server's `--ref` and `--root` name that branch and the project's directory"
+                    " the server's `--ref` and `--path` name that branch and the project's directory"
                 )
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):

@@ -395,11 +395,6 @@ def from_document(value: Any) -> Lock:
     return _decode_pair(LockHeader.decode(value, ()), value["spec"])
 
 
-def seal_lock(lock: Lock) -> Lock:
-    """Return a copy of the lock with `revision` set to the digest of its contents."""
-    return seal_with_document(lock)[0]
-
-
 def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
     """Compute a lock's revision digest, and return the updated lock as both an object and a dict."""
     document = to_document(lock)

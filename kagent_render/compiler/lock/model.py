@@ -266,7 +266,7 @@ class LockedBoundary:
 class Lock:
     """The contents of one agent's lock file.
 
-    `revision` is empty until `seal_lock` computes it. The tuples may be in any order, because they are
+    `revision` is empty until the lock is sealed. The tuples may be in any order, because they are
     sorted when the lock is written.
     """
 

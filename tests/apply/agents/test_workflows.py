@@ -12,7 +12,7 @@ import yaml
 
 from kagent_apply import Settings, serve
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
-from tests.apply.agents.harness import commit_agents, open_chat, template
+from tests.apply.agents.harness import API_KEY, NAMESPACE, commit_agents, open_chat, template
 from tests.cli.team import edit
 from tests.running import run
 from tests.sources.git_repositories import git
@@ -51,7 +51,7 @@ def _edit_prompt(project: Path) -> None:
 
 def _settings(repo: Path, ref: str = "HEAD", root: str = "") -> Settings:
     state, secrets = repo.parent / "state" / root, repo.parent / "secrets.yaml"
-    return Settings(repo=str(repo), ref=ref, root=root, state=state, secrets=secrets, listen="127.0.0.1:0")
+    return Settings(repo=str(repo), ref=ref, path=root, state=state, secrets=secrets, listen="127.0.0.1:0")
 
 
 def _served_prompt(settings: Settings) -> str:
@@ -100,3 +100,24 @@ def test_two_environments(repo: Path) -> None:
 def test_serving_no_agents_is_a_warning(repo: Path, caplog: pytest.LogCaptureFixture) -> None:
     with serve(_settings(repo, root="typo")):
         assert [it.levelname for it in caplog.records if "no agents" in it.getMessage()] == ["WARNING"]
+
+
+def test_reload_gives_new_actors_the_rotated_secret(tmp_path: Path) -> None:
+    def key_of_a_new_actor() -> str:
+        with open_chat(server.address, "solo") as chat:
+            chat.client.suspend(NAMESPACE, chat.id)
+            chat.client.resume(NAMESPACE, chat.id)
+            chat.ask("Hello.")
+        return model.requests[-1].headers["authorization"]
+
+    secrets = tmp_path / "secrets.yaml"
+    with scripted_model(lambda _: "Noted.") as model:
+        commit_agents(tmp_path, model.url, template("solo"))
+        with serve(_settings(tmp_path / "repo")) as server:
+            secrets.write_text(secrets.read_text().replace(API_KEY, "rotated-key"))
+            assert key_of_a_new_actor() == f"Bearer {API_KEY}"
+            server.reload()
+            assert key_of_a_new_actor() == "Bearer rotated-key"
+            secrets.write_text("[")
+            server.reload()
+            assert key_of_a_new_actor() == "Bearer rotated-key"

@@ -10,8 +10,6 @@ FIELDS = {
     "Pair": "namespace=1 harness=2 agent_template=3 serving=4 committed=5 commit=6 problem=7",
     "ListRevisionsRequest": "namespace=1 page=2",
     "ListRevisionsResponse": "pairs=1 page=2 problem=3",
-    "ListActorTemplatesInUseRequest": "namespace=1",
-    "ListActorTemplatesInUseResponse": "actor_templates=1",
     "ListNamespacesRequest": "",
     "ListNamespacesResponse": "namespaces=1",
     "UpdateInstanceRequest": "namespace=1 agent_instance_id=2 dry_run=3",
@@ -31,7 +29,6 @@ def test_service_methods() -> None:
     assert service.full_name == "kagent.gitops.v1alpha1.RevisionService"
     assert [call.name for call in service.methods] == [
         "ListRevisions",
-        "ListActorTemplatesInUse",
         "ListNamespaces",
         "UpdateInstance",
     ]

@@ -167,13 +167,15 @@ def test_forks_of_forks_keep_history_until_its_last_reference_is_deleted(
     until(lambda: len(service.files("snapshots/*")) == MEMBERS)
 
 
-def test_checkpoint_outlives_its_instance_and_keeps_its_templates_in_use(client: Client) -> None:
+def test_checkpoint_outlives_its_instance_and_keeps_its_templates_in_use(
+    service: Service, client: Client
+) -> None:
     source = start(client, "one")
-    original, templates = client.get(NAMESPACE, source), client.list_templates_in_use(NAMESPACE)
+    original, templates = client.get(NAMESPACE, source), service.dependencies.store.actor_templates()
     checkpoint = client.create_checkpoint(NAMESPACE, source)
     client.delete(NAMESPACE, source)
 
-    assert client.list_templates_in_use(NAMESPACE) == templates != []
+    assert service.dependencies.store.actor_templates() == templates != {}
     assert list(client.list_checkpoints(NAMESPACE, source).checkpoints) == [checkpoint]
     forked = client.fork(NAMESPACE, checkpoint.id)
     assert (forked.prepared_revision, forked.labels) == (original.prepared_revision, original.labels)

@@ -90,7 +90,10 @@ def serving(directory: Path, **given: Any) -> Iterator[Service]:
         yield Service(directory, upstream, components, server.port, probes)
 
 
-def test_operator_updates_and_stops_instances_but_cannot_read_them(tmp_path: Path) -> None:
+def test_operator_updates_and_stops_instances_but_cannot_read_them(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("INFO", "kagent_apply.rpc")
     old, new = (revision("coordinator", edition(it, EXAMPLE)) for it in (1, 2))
     with serving(tmp_path) as service:
         outdated, removed = service.create("coordinator"), service.create("reviewer")
@@ -129,6 +132,10 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(tmp_path: Pat
     assert [it["target"] for it in records if it.get("dryRun")] == [outdated]
     on_behalf = {(it["subject"], it["verb"], it["owner"]) for it in records if "owner" in it}
     assert on_behalf == {("operator", "update", "owner"), ("operator", "delete", "owner")}
+    logged = [vars(it) for it in caplog.records if hasattr(it, "operator")]
+    assert {(it["operator"], it["owner"], it["instance"]) for it in logged} == {
+        ("operator", "owner", it) for it in (outdated, removed)
+    }
 
 
 def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:

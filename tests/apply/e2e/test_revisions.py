@@ -9,7 +9,7 @@ import pytest
 from tests.apply.e2e.agents import BOUNDARIES, without
 from tests.apply.e2e.client import Client, actors_of, state, until
 from tests.apply.e2e.conftest import Deployment
-from tests.apply.revisions.harness import NAMESPACE, edition, revision
+from tests.apply.revisions.harness import edition, revision
 from tests.artifacts.git.repositories import Node
 
 pytestmark = pytest.mark.process
@@ -56,11 +56,8 @@ def test_edit_affects_only_new_instances(changing: Deployment, caller: Client) -
     assert_pinned(caller, changing, old.id, old.prepared_revision)
     assert caller.act_ok("Resume", asleep.id).prepared_revision == old.prepared_revision
     assert_pinned(caller, changing, new.id, new.prepared_revision)
-    in_use = caller.call("ListActorTemplatesInUse", namespace=NAMESPACE).message.actor_templates
     for number in (old.id, asleep.id, new.id):
         caller.act_ok("Delete", number)
-    left = caller.call("ListActorTemplatesInUse", namespace=NAMESPACE).message.actor_templates
-    assert len(set(in_use) - set(left)) >= BOUNDARIES["coordinator"]
     assert caller.create("coordinator", "old").code == "FAILED_PRECONDITION"
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,8 @@ from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import DriverUnavailableError, Reason
 from kagent_apply.model.instance import InstanceName, PreparedRevision
 from kagent_apply.server.app import RunningServer, serve
-from kagent_apply.settings.model import Settings
+from kagent_apply.settings.model import Settings, store_url
+from kagent_apply.store.sql import open_store
 from tests.apply.backends.local.processes import until
 from tests.running import EXAMPLE
 
@@ -100,4 +101,5 @@ def test_restart_completes_an_update_that_moved_only_one_actor(
     with _serving(tmp_path, Preview(old, lambda *_: {})) as (_, client, name):
         assert until(accepts_message)
         assert (count_moved(), client.get(_NAMESPACE, name.id).prepared_revision) == (2, new.revision)
-        assert set(client.list_templates_in_use(_NAMESPACE)) == {it.actor_template for it in new.members}
+    with closing(open_store(store_url(Settings(), tmp_path))) as store:
+        assert set(store.actor_templates()[_NAMESPACE]) == {it.actor_template for it in new.members}

@@ -10,11 +10,12 @@ from typing import Any
 from kagent_render.common.formats.json import canonical_json, json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.io import dump_lock, seal_lock
+from kagent_render.compiler.lock.io import dump_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
+from tests.compiler.lock.locks import seal_lock
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:

@@ -35,7 +35,6 @@ VALID: dict[str, dict[str, Any]] = {
     "ListAgentInstanceShares": NAME,
     "RevokeAgentInstanceShare": {"namespace": "payments", "share_id": uuid(1)},
     "ListRevisions": {"namespace": "payments"},
-    "ListActorTemplatesInUse": {"namespace": "payments"},
     "ListNamespaces": {},
     "UpdateInstance": NAME,
 }
@@ -61,7 +60,6 @@ INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("RevokeAgentInstanceShare", {"namespace": "payments"}, ["share_id"]),
     ("ListRevisions", {"namespace": "a/b"}, ["namespace"]),
     ("ListRevisions", {"page": {"limit": 101}}, ["page.limit"]),
-    ("ListActorTemplatesInUse", {}, ["namespace"]),
 ]
 
 
@@ -103,7 +101,6 @@ PERMISSIONS = {
     "RevokeAgentInstanceShare": ("share", f"shares/{uuid(1)}"),
     "UpdateInstance": ("update", uuid(1)),
     "ListRevisions": ("list", ""),
-    "ListActorTemplatesInUse": ("list", ""),
 }
 
 
@@ -198,7 +195,7 @@ def test_failure_reason_is_passed_through(fakes: Fakes, client: Client) -> None:
     assert client.call("ResumeAgentInstance", **NAME).details["ErrorInfo"].reason == "ActorMissing"
 
 
-@pytest.mark.parametrize("name", ["GetAgentInstance", "ListAgentInstances", "ListActorTemplatesInUse"])
+@pytest.mark.parametrize("name", ["GetAgentInstance", "ListAgentInstances", "ListNamespaces"])
 def test_store_error_is_internal(fakes: Fakes, client: Client, name: str) -> None:
     fakes.store.down = STORE_DOWN
     reply = client.call(name, **VALID[name])

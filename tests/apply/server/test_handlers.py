@@ -219,13 +219,6 @@ def test_ref_problem_requires_list_permission(fakes: Fakes, client: Client, list
     assert client.call("ListRevisions", token="bob").message == ListRevisionsResponse(page=PageResponse())
 
 
-def test_templates_in_use_are_listed_by_namespace(fakes: Fakes, client: Client) -> None:
-    fakes.store.templates = {"payments": ["b", "a"], "other": ["c"]}
-    reply = client.call("ListActorTemplatesInUse", namespace="payments").message
-    assert list(reply.actor_templates) == ["a", "b"]
-    assert list(client.call("ListActorTemplatesInUse", namespace="none").message.actor_templates) == []
-
-
 def test_completed_rpc_is_recorded(fakes: Fakes, client: Client) -> None:
     client.call("GetAgentInstance", token="bob", **NAME)
     record = fakes.records.last

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
 from kagent_render.compiler.lock.inputs import field_digests
-from kagent_render.compiler.lock.io import seal_lock
+from kagent_render.compiler.lock.io import seal_with_document
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedAdapter,
@@ -25,6 +25,11 @@ from kagent_render.compiler.lock.model import (
 
 HARNESS_SPEC = {"python": {}, "env": [{"name": "A", "value": "1"}]}
 TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
+
+
+def seal_lock(lock: Lock) -> Lock:
+    """Return a copy of the lock with `revision` set to the digest of its contents."""
+    return seal_with_document(lock)[0]
 
 
 def full_lock() -> Lock:

@@ -22,11 +22,10 @@ from kagent_render.compiler.lock.io import (
     document_revision,
     dump_lock,
     read_lock,
-    seal_lock,
     to_document,
 )
 from kagent_render.compiler.lock.model import Lock, LockedCapabilities, LockedPrompt, LockSchema
-from tests.compiler.lock.locks import full_lock
+from tests.compiler.lock.locks import full_lock, seal_lock
 
 HASHED = (
     "target",

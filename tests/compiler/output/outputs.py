@@ -14,12 +14,12 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import OutputEntry, OutputEntryKind, OutputError
 from kagent_render.compiler.agentplugin.component import agent_files, component_files
 from kagent_render.compiler.agentplugin.lock import pin_agent
-from kagent_render.compiler.lock.io import dump_lock, seal_lock
+from kagent_render.compiler.lock.io import dump_lock
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.manifests.paths import KUSTOMIZATION
 from tests.compiler.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
-from tests.compiler.lock.locks import boundary, full_lock, template
+from tests.compiler.lock.locks import boundary, full_lock, seal_lock, template
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

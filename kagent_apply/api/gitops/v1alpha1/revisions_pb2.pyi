@@ -43,18 +43,6 @@ class ListRevisionsResponse(_message.Message):
     problem: str
     def __init__(self, pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., page: _Optional[_Union[_common_pb2.PageResponse, _Mapping]] = ..., problem: _Optional[str] = ...) -> None: ...
 
-class ListActorTemplatesInUseRequest(_message.Message):
-    __slots__ = ("namespace",)
-    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
-    namespace: str
-    def __init__(self, namespace: _Optional[str] = ...) -> None: ...
-
-class ListActorTemplatesInUseResponse(_message.Message):
-    __slots__ = ("actor_templates",)
-    ACTOR_TEMPLATES_FIELD_NUMBER: _ClassVar[int]
-    actor_templates: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, actor_templates: _Optional[_Iterable[str]] = ...) -> None: ...
-
 class ListNamespacesRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import AgentName, InstanceName, Operation
 from kagent_apply.revisions import status as revisions
+from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.events import CONTROLLER_MESSAGES, EventReporter
 from kagent_runtime.protocol import DRIFT_KEY
 from tests.apply.server.fakes import instance
@@ -88,9 +90,10 @@ def test_revision_levels(
 def test_only_internal_rpc_errors_are_logged_as_errors(
     reporter: EventReporter, caplog: pytest.LogCaptureFixture
 ) -> None:
-    reporter.on_rpc("S/M", "OK", 1.0)
-    reporter.on_rpc("S/M", "UNAVAILABLE", 1.0)
-    reporter.on_rpc("S/M", "INTERNAL", 1.0, "id", "KeyError at x:1")
+    record = RpcRecord("S/M", "OK", datetime.now(UTC), 1.0, "peer")
+    reporter.on_rpc(record)
+    reporter.on_rpc(replace(record, status="UNAVAILABLE"))
+    reporter.on_rpc(replace(record, status="INTERNAL", incident="id", cause="KeyError at x:1"))
     assert _levels(caplog) == "DEBUG DEBUG ERROR"
     assert vars(caplog.records[2]).items() >= {"incident": "id", "cause": "KeyError at x:1"}.items()
 
