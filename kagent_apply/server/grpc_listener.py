@@ -136,6 +136,8 @@ class GrpcListener:
         async def handle(_requests: Any, context: Any) -> Message | None:
             with self._measure(path, "grpc", context.invocation_metadata()) as outcome:
                 try:
+                    if streams:  # Otherwise gRPC cannot send the status if the first write is interrupted.
+                        await _send(context.send_initial_metadata(()))
                     return await behavior(context)
                 except RpcError as error:
                     status = rich_status(error.failure, a2a_reason(path, error.failure) if is_a2a else "")
@@ -205,8 +207,12 @@ class GrpcListener:
 
 
 async def _write(context: Any, message: Message) -> None:
+    await _send(context.write(message))
+
+
+async def _send(operation: Awaitable[None]) -> None:
     try:
-        await context.write(message)
+        await operation
     except grpc.aio.InternalError:  # The client has gone, and gRPC is about to cancel this task.
         raise asyncio.CancelledError from None
 

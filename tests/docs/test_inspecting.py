@@ -6,6 +6,8 @@ import re
 from pathlib import Path
 from shutil import copytree
 
+import pytest
+
 from kagent_render.cli.graph import FORMATS
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import read_page
@@ -14,7 +16,8 @@ from tests.support import REPOSITORY
 _PAGE = read_page("docs/guides/inspecting.md")
 
 
-def test_console_examples(tmp_path: Path) -> None:
+def test_console_examples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "100")
     copytree(REPOSITORY / "examples/oncall", tmp_path / "examples/oncall")
     steps = list(console_commands(_PAGE, "graph"))
     assert steps

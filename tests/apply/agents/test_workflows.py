@@ -12,7 +12,8 @@ import yaml
 
 from kagent_apply import Settings, serve
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
-from tests.apply.agents.harness import API_KEY, NAMESPACE, commit_agents, open_chat, template
+from tests.apply.agents.harness import API_KEY, commit_agents, open_chat, template
+from tests.apply.revisions.harness import NAMESPACE
 from tests.cli.team import edit
 from tests.running import run
 from tests.sources.git_repositories import git

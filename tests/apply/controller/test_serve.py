@@ -85,8 +85,8 @@ def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
         commit(write(tmp_path / "repository", edition(1, V1))),
         revision("coordinator", edition(1, V1)),
     )
-    flags = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo")
-    flags += ("--repo", str(repository), "--store", f"sqlite:///{tmp_path}/store.sqlite")
+    flags = ["--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo"]
+    flags += ["--repo", str(repository), "--store", f"sqlite:///{tmp_path}/store.sqlite"]
     cluster.apply(objects(edition(1, V1)))
     with running(tmp_path / "first", *flags) as server:
         wait_for(lambda: cluster.reason("coordinator") == "Ready")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import subprocess
 import threading
@@ -28,6 +29,7 @@ from kagent_apply.server import a2a_access
 from kagent_apply.server.auth.authn import EXPIRED_TOKEN, StaticTokenAuth
 from kagent_apply.server.components import Components
 from kagent_apply.server.dispatch import Dispatcher
+from kagent_apply.server.errors import deadline_exceeded
 from kagent_apply.server.listener import build_server
 from kagent_runtime.protocol import reply_text
 from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
@@ -320,6 +322,20 @@ def test_stream_limit_rejects_new_streams_until_a_client_leaves(
     assert {list(stream)[-1]["statusUpdate"]["status"]["state"] for stream in streams} == {
         "TASK_STATE_CANCELED"
     }
+
+
+def test_grpc_stream_that_is_stopped_during_its_first_write_gets_the_error(
+    agent: Agent, held: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def write_and_stop(context: Any, message: Any) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(0):
+                await context.write(message)
+        raise deadline_exceeded()
+
+    monkeypatch.setattr("kagent_apply.server.grpc_listener._write", write_and_stop)
+    with pytest.raises(RejectedError, match="DEADLINE_EXCEEDED"):
+        list(agent.caller("GRPC").stream("SubscribeToTask", id=held))
 
 
 def test_drain_tells_streams_to_reconnect(
