@@ -161,7 +161,7 @@ class RpcContext:
         return self.dependencies.authorizer.allows(self.authenticate(), verb, namespace)
 
     def authenticate(self) -> Caller:
-        """Return the identity of the RPC's client. Its credentials are checked only on the first call."""
+        """Check the client's credentials and return its identity. The result is reused within this RPC."""
         return self.caller or self._admit(self._identify())
 
     async def authenticate_async(self) -> Caller:
