@@ -42,7 +42,7 @@ _CONNECTION_ERRORS: Final = {
     "Connection refused": ("connection refused", "start `kagent-apply serve`, or check `--server`", True),
     "errors resolving": ("unknown host", "check the host name in `--server`", True),
     "CERTIFICATE_VERIFY_FAILED": ("untrusted certificate", "pass the server's CA to `--tls-ca`", False),
-    "Hostname Verification": ("host name mismatch", "use a name from the server's certificate", False),
+    "Hostname Verification": ("host name mismatch", "use the certificate's name in `--server`", False),
     "Failed to create security handshaker": ("invalid TLS files", "use PEM certificates and keys", False),
     "WRONG_VERSION_NUMBER": ("the server does not use TLS", "remove the `--tls` options", False),
     "CERTIFICATE_REQUIRED": ("client certificate required", "set `--tls-cert` and `--tls-key`", False),

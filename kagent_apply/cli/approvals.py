@@ -68,7 +68,7 @@ def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
     hint = f"send `{approval_text(calls)}` or `deny [REASON]` first"
     if len(calls) > 1:
         hint += "; to deny only some calls, approve the others"
-    message = "the message was not sent, because it does not answer the tool calls above (INPUT_REQUIRED)"
+    message = "your message was not sent: the tool calls above are waiting for approval (INPUT_REQUIRED)"
     raise RequestError(message, hint, reason="INPUT_REQUIRED")
 
 

@@ -101,7 +101,7 @@ class ChatCommands:
 
     def _require_development(self, command: str) -> Development:
         if self.development is None:
-            raise ConfigError(f"`{command}` needs the agent's source files", "chat with `kagent-apply run`")
+            raise ConfigError(f"`{command}` is not available in this chat", "use it in `kagent-apply run`")
         return self.development
 
     def _fork(self, checkpoint_id: str) -> str:
@@ -131,7 +131,7 @@ def _usage_error(word: str) -> ConfigError:
     if word in _USAGE:
         return ConfigError(f"wrong number of arguments for `{word}`", f"type `{_USAGE[word]}`")
     near = suggest(word.lower(), _USAGE, cutoff=0.65)
-    hint = f"did you mean `{near}`?" if near else "type `/help`, or start with a space to send a message"
+    hint = f"did you mean `{near}`?" if near else "type `/help`, or add a space before `/` to send it as text"
     return ConfigError(f"unknown command `{printable(word)}`", hint)
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _share_option = click.option(
     "--share-token-file",
     type=FILE,
-    help="File with a token from `share create`. Requires --namespace and the full ID.",
+    help="File with a token from `share create`. Requires --namespace and the instance's full ID.",
 )
 
 
@@ -57,7 +57,7 @@ def _open_terminal(context: ClientContext, instance: str) -> Terminal:
 @client_command("send")
 @instance_argument
 @click.argument("text", callback=read_message)
-@click.option("--message-id", metavar="KEY", help="Idempotency key. A retry with it prints the first reply.")
+@click.option("--message-id", metavar="KEY", help="Idempotency key. Reusing it prints the original reply.")
 @_share_option
 def send(context: ClientContext, instance_id: str, text: str, message_id: str | None) -> None:
     """Send a message to an instance and print the reply.

@@ -117,7 +117,7 @@ def print_instance(context: ClientContext, instance: AgentInstance) -> None:
 
 
 @client_command("list")
-@click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="List instances in all namespaces.")
 @click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
 @click.option("--outdated", is_flag=True, help="List only instances whose agent has changed or was removed.")

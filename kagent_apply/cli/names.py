@@ -28,7 +28,7 @@ def choose_agent(name: str, pairs: Sequence[str]) -> str:
     if len(matches) == 1:
         return matches[0]
     if matches:
-        message = f"`{name}` matches {len(matches)} agents" if name else f"there are {len(matches)} agents"
+        message = f"`{name}` matches {len(matches)} agents" if name else "an agent name is required"
         raise ConfigError(message, _format_choices(shorten_names(matches)))
     hint = _format_choices(shorten_names(pairs)) if pairs else "run `kagent-render check`"
     raise ConfigError(f"there is no agent named `{printable(name)}`" if name else "there are no agents", hint)

@@ -72,7 +72,7 @@ _OPTIONS: Final = add_options(
         default="",
         metavar="NAME",
         envvar="KAGENT_APPLY_NAMESPACE",
-        help="Default: $KAGENT_APPLY_NAMESPACE, or every namespace that you may list.",
+        help="Namespace to use. Default: $KAGENT_APPLY_NAMESPACE, or every namespace that you may list.",
     ),
     _connection(
         "--token-file",

@@ -88,11 +88,11 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
         multiple=True,
         metavar="NAME=URL|COMMAND|none",
         callback=_parse_assignments,
-        help="Replace an MCP server with a URL or a stdio command, or leave it out. Can be repeated.",
+        help="Replace an MCP server with a URL or a stdio command, or omit it (`none`). Can be repeated.",
     )
-    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Variable for --mcp commands.")
+    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Env var for --mcp commands.")
     @_servers(
-        "--mcp-secrets", multiple=True, metavar="NAME", help="Send this server's Secrets to its --mcp URL."
+        "--mcp-secrets", multiple=True, metavar="NAME", help="Send the Secrets of NAME to its --mcp URL."
     )
     @functools.wraps(function)
     def wrapper(
@@ -116,7 +116,7 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
                 raise click.BadParameter(f"the variable `{name}` is not set", param_hint="--mcp-env")
             variables[name] = value if has_value else os.environ[name]
         for name in (it for it in mcp_secrets if not _URL.match(mcp.get(it, ""))):
-            raise click.BadParameter(f"`--mcp` gives no URL for `{name}`", param_hint="--mcp-secrets")
+            raise click.BadParameter(f"`{name}` also needs `--mcp {name}=URL`", param_hint="--mcp-secrets")
         function(mcp=McpOptions(mcp, variables, mcp_secrets), **others)
 
     return wrapper
@@ -171,7 +171,7 @@ def command(
       kagent-apply run --mcp git="uvx mcp-server-git" --mcp tickets=none
     """  # noqa: D301
     if re.search(r"[\s?]", agent):
-        raise ConfigError("the argument must be an agent's name", "to send a message, use `-m MESSAGE`")
+        raise ConfigError("the argument is not an agent's name", "to send a message, use `-m MESSAGE`")
     directories = {name: Path(os.path.expanduser(it)) for name, it in skills.items()}  # noqa: PTH111 - cannot raise
     workspace = Workspace(open_project(path).path, directories, color)
     if workspace.report_errors(agent):
@@ -285,7 +285,7 @@ class Development:
         self.workspace.compile()
         if self.workspace.report_errors(self.pair) or self.pair not in self.workspace.plan.pairs:
             raise ConfigError(
-                "the edited agent cannot run, so the conversation is unchanged", "fix the errors and retry"
+                "the edited agent has errors, so it was not reloaded", "fix the errors and retry"
             )
 
     def _revision_of(self, instance_id: str) -> str:
@@ -313,7 +313,7 @@ def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
         )
         if not server.url:
             problem, hint = (
-                "is not in the project, so it is left out",
+                "is not defined in the project, so the agent runs without its tools",
                 f"add `--mcp {server.name}=URL|COMMAND`",
             )
         if hint:

@@ -142,7 +142,7 @@ class Terminal:
             calls = pending_calls(task.status)
             task = self._stream(approvals.parse_answer(text, calls) if calls else text, task, message_id)
         elif approvals.is_late_answer(text, self._list_tasks):
-            hint = "it was already answered, or its task was canceled"
+            hint = "the call was already approved or denied, or its task was canceled"
             raise RequestError("this tool call is not waiting for approval", hint)
         else:
             task = self._stream(text, a2a_pb2.Task(), message_id)
@@ -168,7 +168,7 @@ class Terminal:
                     shown = self._show_reply(view, task, shown)
         except RequestError as error:
             if error.reason == "TASK_IN_PROGRESS":
-                error.hint = f"wait for it, or run `kagent-apply tasks {self.instance_id} --cancel`"
+                error.hint = f"wait for the task, or run `kagent-apply tasks {self.instance_id} --cancel`"
             raise
         except (KeyboardInterrupt, SystemExit, BrokenPipeError):
             self._cancel(task.id or self._find_task(message_id))

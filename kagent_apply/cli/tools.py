@@ -115,13 +115,13 @@ def _select(
     cause = error and printable(f"{error.source}: {error.message} ({error.reason})")
     if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
         if error and not names:
-            click.echo(f"warning: a project error may hide some MCP servers: {cause}", err=True)
+            click.echo(f"warning: this error may cause MCP servers to be skipped: {cause}", err=True)
         return selected
     if error:
-        raise ConfigError(f"no MCP server is selected, and the project has an error: {cause}", error.hint)
+        raise ConfigError(f"no MCP server found, possibly due to this error: {cause}", error.hint)
     raise ConfigError(
-        "no MCP server is selected",
-        "name a server, or add one to an agent's tools and run `kagent-apply tools pin`",
+        "found no matching MCP server in the project",
+        "pass an MCP server's name, or add a server to an agent's tools and run `kagent-apply tools pin`",
     )
 
 

@@ -69,7 +69,7 @@ def logs(instance_id: str, state: Path | None) -> None:
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
-            "check the ID, and pass the same `--state` as to `serve`; only the local backend keeps logs",
+            "check the ID, and pass the `--state` that `serve` uses; only the local backend keeps logs",
         )
     for path in sorted(paths, key=lambda path: path.stem):
         click.echo(f"==> {path} <==", err=True)

@@ -38,7 +38,7 @@ from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.sources.git.errors import RefError
 
 _TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1.TARGET: ACTOR_TEMPLATES}
-_APPLY_HINT: Final = "apply the rendered output again, without patches"
+_APPLY_HINT: Final = "apply the rendered output to the cluster again, unmodified"
 
 Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
 """The ActorTemplate objects in the cluster, by resource type and then by namespace and name."""
@@ -202,7 +202,7 @@ class ClusterSource:
 def _parse_lock(value: Object) -> Lock:
     lock = from_document(value)
     if document_revision(value["spec"]) != lock.revision:
-        raise InvalidRevisionError("the spec does not match the digest in `spec.revision`")
+        raise InvalidRevisionError("the lock's `spec` does not match the digest in `spec.revision`")
     if lock.target not in _TEMPLATE_RESOURCES:
         raise InvalidRevisionError("`spec.target` is not a target that kagent-apply serves")
     return lock

@@ -147,13 +147,13 @@ class GarbageCollector:
         try:
             # Ask the store again, because an instance may have been created since the pass began.
             if template.name in self._in_use().get(template.namespace, ()):
-                kind, message = EventKind.TEMPLATE_KEPT, "an instance uses it"
+                kind, message = EventKind.TEMPLATE_KEPT, "an instance still uses the ActorTemplate"
             else:
                 delete()
         except KubernetesError as error:
             if error.status not in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
                 raise
-            kind, message = EventKind.TEMPLATE_KEPT, "it changed after it was found to be unused"
+            kind, message = EventKind.TEMPLATE_KEPT, "the ActorTemplate changed just before its deletion"
         self._on_event(
             ControllerEvent(kind, message, str(ACTOR_TEMPLATES), template.namespace, template.name)
         )

@@ -158,7 +158,7 @@ class Controller:
         if not pair.problem:
             return None
         if images := revision.placeholder_images():
-            problem = f"the digest of `{min(images)}` is all zeros; set a real image, and render again"
+            problem = f"the digest of `{min(images)}` is a placeholder; set a real image, and render again"
             return Failure(Condition.PREPARED, "PlaceholderDigest", problem)
         if self.index.is_rejected(pair.agent):
             return Failure(Condition.PREPARED, "ActorTemplateRejected", pair.problem)

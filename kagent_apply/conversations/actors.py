@@ -126,7 +126,7 @@ class Actors:
         actor = _find_actor(driver, instance, path)
         if not isinstance(driver, ActorWaker):
             raise DriverRejectedError(
-                f"Substrate `{revision.target}` cannot route gRPC to its agents, which conversations require",
+                f"the target `{revision.target}` has no conversations: its Substrate cannot route gRPC",
                 "use a newer Substrate and render target, or the local backend",
             )
         members = {member.path: member for member in revision.members}
@@ -184,14 +184,14 @@ class Actors:
                 )
                 if archive is None:
                     raise DriverRejectedError(
-                        f"the skill `{name}` is not stored for this instance", _RECREATE_HINT
+                        f"the skill `{name}` is missing from the server's database", _RECREATE_HINT
                     )
                 await client.upload_skill(digest, archive)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.INVALID_ARGUMENT:
                 raise DriverRejectedError(
                     f"the stored copy of the skill `{name}` does not match its pinned digest",
-                    "check the store for tampering, then delete and recreate the instances of this revision",
+                    "check the database for tampering, then delete and recreate this revision's instances",
                 ) from None
             message = f"cannot send skills to the agent: {error.code().name}"
             raise DriverUnavailableError(

@@ -43,7 +43,7 @@ def task_in_progress() -> ConversationError:
 
 def input_required() -> ConversationError:
     """Build the error for a new message that arrives while a task is waiting for the user's answer."""
-    hint = "answer with a message that has that task's ID, or cancel the task"
+    hint = "send your answer with `task_id` set to the waiting task's ID, or cancel that task"
     return ConversationError(Reason.INPUT_REQUIRED, "an earlier task is waiting for an answer", hint)
 
 

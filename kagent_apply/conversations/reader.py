@@ -62,7 +62,7 @@ _TOO_LARGE: Final = Failure(
 )
 _CHILD_NEEDS_INPUT: Final = Failure(
     "INPUT_UNAVAILABLE",
-    "a Dedicated agent asked for input or approval, but only the top agent can reach the user",
+    "a Dedicated sub-agent asked for input or approval, but Dedicated sub-agents cannot reach the user",
     "make this sub-agent Shared",
 )
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
@@ -74,7 +74,7 @@ _STOP_OUTCOMES: Final = {
     ),
     Stop.DEADLINE: (
         a2a_pb2.TASK_STATE_FAILED,
-        Failure("DEADLINE_EXCEEDED", "the agent did not finish in time", "give it a smaller task"),
+        Failure("DEADLINE_EXCEEDED", "the agent did not finish in time", "give the agent a smaller task"),
     ),
 }
 

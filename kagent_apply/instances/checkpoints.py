@@ -246,7 +246,7 @@ def _suspend(context: StepContext, member: Member) -> Actor:
         # The actor has crashed, so its last snapshot may lack turns that the history contains.
         problem, hint = (
             "has crashed",
-            "send a message that uses this agent, which restarts it, and then retry",
+            "restart the crashed agent by sending a message that uses it, then retry the checkpoint",
         )
     message = f"cannot create a checkpoint, because the Actor for {describe_member(member)} {problem}"
     raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.ACTOR_UNUSABLE, message, hint)

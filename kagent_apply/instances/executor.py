@@ -231,7 +231,7 @@ class OperationExecutor:
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
         if pinned is None:
-            raise StoreError("the instance's revision is missing from the store")
+            raise StoreError("the instance's revision is missing from the database")
         context = StepContext(
             lease,
             self.drivers,

@@ -160,7 +160,7 @@ def update(context: StepContext) -> Instance:
     driver = context.driver
     if not isinstance(driver, ActorUpdater):
         raise DriverRejectedError(
-            "this server's backend cannot update Actors",
+            "this server's backend cannot move an instance to another revision",
             "use a server with the backend that created the instance",
         )
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
@@ -428,7 +428,7 @@ def _get_actor(context: StepContext, member: Member) -> Actor | None:
     name, driver = _actor_name(context, member), context.driver
     is_foreign = member.uid and isinstance(driver, ActorOwner) and not driver.owns(member.uid)
     if is_foreign and context.instance.status.operation is not Operation.DELETE:
-        message = "the instance's data is in the state directory of another server"
+        message = "the instance was created by another server, whose `--state` directory holds its data"
         raise DriverRejectedError(message, "use that server or, if the data is lost, delete the instance")
     actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
     return None if actor is None else _check_identity(context, member, actor)
@@ -524,7 +524,7 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:
             raise
         message = (
-            f"the worker pool had no room for all of the instance's Actors ({len(actors)})"
+            f"the WorkerPool has been too full to run the instance's {len(actors)} Actor(s)"
             f" for {_MAX_POOL_WAIT_SECONDS // 60} minutes"
         )
         if context.instance.status.state is State.CREATING:

@@ -26,9 +26,9 @@ def check_update(executor: OperationExecutor, instance: Instance, new: PreparedR
     elif changed := sorted(before.keys() ^ after.keys()):
         problem = f"the Dedicated agent `{changed[0]}` was {'added' if changed[0] in after else 'removed'}"
     elif before != after:
-        problem = f"the engine changed from `{before['']}` to `{after['']}`"
+        problem = f"the kind of Harness changed from `{before['']}` to `{after['']}`"
     elif not all(map(driver.can_update, old.members, new.members)):
-        problem = "the snapshot location or the volumes changed"
+        problem = "the new revision has a different snapshot location or different volumes"
     else:
         executor.store.check_between_turns(instance)
         return

@@ -121,7 +121,7 @@ All three cases look the same, so that clients cannot discover which IDs exist.
 _SUPERSEDED: Final = Rejected(
     StatusCode.ABORTED,
     Reason.OPERATION_SUPERSEDED,
-    "the operation was superseded by another request",
+    "the operation was superseded by another request for the same instance",
     "get the instance to check its current state",
 )
 
@@ -133,7 +133,7 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
     true if the agent has a revision. Without one, a request for a new instance is rejected.
     """
     if existing is not None and existing.agent != agent:
-        message = "`request_id` was already used for a different agent"
+        message = "`request_id` was already used for an instance of a different agent"
         return Rejected(StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, _NEW_REQUEST_HINT)
     if existing is not None:
         return _repeat_creation(existing.status)
@@ -141,7 +141,7 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
         return Rejected(
             StatusCode.FAILED_PRECONDITION,
             Reason.NO_REVISION_SERVES,
-            "there is no prepared revision for this Harness and AgentTemplate",
+            "the server has no revision of this agent that is ready to run",
             "render and commit the agent, then wait for the server to load the commit",
         )
     return Claimed(INITIAL_STATUS)

@@ -120,7 +120,7 @@ class RevisionIndex:
         name = names.format(PairRef(*astuple(agent)))
         if pair is not None:
             problem = pair.status.problem
-            hint = "retry after the revision is ready" if pair.pending else "fix the problem and deploy"
+            hint = "retry after the revision is ready" if pair.pending else "fix the agent and redeploy"
             return NotServed(
                 f"no revision of `{name}` is available: {problem}", hint, unknown=pair.status.untried
             )
@@ -218,7 +218,7 @@ class RevisionIndex:
             self._set_ref_problem(str(error))
         except Exception as error:  # An unexpected error must not stop the loader thread.
             _BUGS.report(error)
-            self._set_ref_problem(f"reading the ref failed unexpectedly with `{type(error).__name__}`")
+            self._set_ref_problem(f"reading the Git ref failed unexpectedly with `{type(error).__name__}`")
         else:
             self._set_ref_problem("")
             self._on_event(RefRead(self._snapshot.commit))

@@ -282,7 +282,7 @@ class PairLister:
         path = f"{output.path}/{namespace}"
         names = self._read_resources(path, tree)
         if names is None:
-            raise ValueError(f"`{sanitize_text(path)}` is listed as a resource but has no `{KUSTOMIZATION}`")
+            raise ValueError(f"`{sanitize_text(path)}` is listed in `resources` but has no `{KUSTOMIZATION}`")
         for name in dict.fromkeys(names):
             harness, _, template = name.partition("/")
             if has_valid_path(PairRef(namespace, harness, template)):

@@ -218,7 +218,7 @@ class CommitReader:
         except (InvalidRevisionError, ValueError) as error:
             return InvalidPair(f"`{sanitize_text(location.directory)}`: {error}")
         except RecursionError:
-            return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")
+            return InvalidPair(f"`{sanitize_text(location.directory)}` has YAML that is nested too deeply")
 
     def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
         """Return the revision verified by the last poll, or None if the agent's files have changed."""

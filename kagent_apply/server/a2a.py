@@ -61,8 +61,8 @@ _WRONG_VERSION: Final = RpcFailure(
 _FINISHED: Final = RpcFailure(
     "FAILED_PRECONDITION",
     Reason.TASK_FINISHED,
-    "the task has finished",
-    f"use GetTask, or replay its events with the header `{AFTER_HEADER}: 0`",
+    "the task has finished, so you cannot subscribe to it",
+    f"use GetTask, or replay the task's events with the header `{AFTER_HEADER}: 0`",
 )
 
 

@@ -78,12 +78,12 @@ _CROSS_SITE: Final = RpcFailure(
     "PERMISSION_DENIED",
     Reason.NOT_ALLOWED,
     "requests from web pages are not allowed",
-    "call the agent from your backend",
+    "call the agent from a server, not from a browser",
 )
 _FOREIGN_HOST: Final = RpcFailure(
     "PERMISSION_DENIED",
     Reason.NOT_ALLOWED,
-    "a server without authentication accepts only loopback host names",
+    "this server has no authentication, so it accepts only loopback host names",
     "use `localhost` or `127.0.0.1` in the URL",
 )
 _UNKNOWN_METHOD: Final = RpcFailure(

@@ -268,7 +268,7 @@ class LocalDriver:
 
     def _require(self, actor: Actor) -> None:
         if not self._exists(actor):
-            raise ActorGoneError("the agent's directory no longer exists", "create a new instance")
+            raise ActorGoneError("the agent's data directory was deleted", "create a new instance")
 
     def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> Route | None:
         container = self._container(actor.name.atespace, member)

@@ -308,5 +308,5 @@ def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
         if len(found) == count:
             return found
     raise DriverUnavailableError(
-        f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free", "suspend some instances"
+        f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free", "suspend an instance to free ports"
     )

@@ -167,7 +167,7 @@ def parse_state(number: int, enum: EnumDescriptor, requested: ActorName, api_nam
 def invalid_response_error(subject: str, api_name: str) -> DriverDeniedError:
     """Build the error for a response that does not match the expected API version."""
     return DriverDeniedError(
-        f"the server's response for {subject} is not valid for {api_name}",
+        f"Substrate's response about {subject} is not valid for {api_name}",
         "run a Substrate release that matches the render target",
     )
 

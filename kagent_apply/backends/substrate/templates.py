@@ -37,8 +37,8 @@ TARGET: Final = "ateapi/v1"
 _RENDER_HINT: Final = "render the agent again and commit the output"
 
 _DRIFT_HINT: Final = (
-    "find out who created it; once it is unused, delete it with `kubectl ate delete actor-template`"
-    " so that it is recreated from the committed manifest"
+    "find out who created this ActorTemplate; once no Actor uses it, delete it with"
+    " `kubectl ate delete actor-template` so that it is recreated from the committed manifest"
 )
 _SNAPSHOT_FAILED_HINT: Final = (
     "check the logs of the Actor that Substrate started to snapshot this template (its golden Actor), then"
@@ -81,7 +81,7 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     """
     if revision.target != TARGET:
         raise DriverRejectedError(
-            f"a revision for `{revision.target}` cannot run on Substrate 1.0",
+            f"a revision rendered for the target `{revision.target}` cannot run on Substrate 1.0",
             "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
     return copy.deepcopy(_parse_template(member.manifest, revision.agent.namespace, member.actor_template))

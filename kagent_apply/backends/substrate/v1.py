@@ -342,7 +342,7 @@ def _verify_policy(
     stored: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate, name: ActorName
 ) -> None:
     if not _has_rules(stored, rules):
-        message = f"the stored egress policy for {describe_actor(name)} differs from the committed one"
+        message = f"Substrate's egress policy for {describe_actor(name)} differs from the committed one"
         raise DriverRejectedError(message, "check that the render target matches the Substrate release")
 
 

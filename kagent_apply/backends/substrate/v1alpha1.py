@@ -40,7 +40,7 @@ class V1Alpha1Driver(ControlDriver):
         """
         if revision.target != TARGET:
             raise DriverRejectedError(
-                f"a revision for `{revision.target}` cannot run on {API_NAME}",
+                f"a revision rendered for the target `{revision.target}` cannot run on {API_NAME}",
                 f"render it for `{TARGET}`, or connect to a newer Substrate server",
             )
         self._ensure_atespace(revision.agent.namespace, self._begin(timeout))

@@ -64,7 +64,7 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
     callback=_split_command,
     help="The command that starts the runtime. Defaults to kagent-runtime.",
 )
-@click.option("--record", type=FILE, help="File of expected capabilities. Default: the built-in list.")
+@click.option("--record", type=FILE, help="CapabilityRecord to compare with. Default: built-in.")
 @click.option("--write", type=FILE, help="Save the results to this file as a CapabilityRecord.")
 @click.option(
     "--image",
@@ -115,7 +115,7 @@ def command(
     known = sorted({check.capability for check in CHECKS})
     if unknown := set(only).difference(known):
         raise ConfigError(
-            f"there is no check for `{printable(min(unknown))}`", f"use one of: {', '.join(known)}"
+            f"unknown capability `{printable(min(unknown))}`", f"use one of: {', '.join(known)}"
         )
     if write and only:
         raise click.UsageError(
@@ -150,7 +150,7 @@ def command(
         base = records.custom_record(adapter, results) if runtime and not record else declared
         _write(write, records.format_record(base, comparisons, images))
         if not (base.default or base.images or images):
-            click.echo("  hint: add your image's digest to `spec.images`, or pass `--image`", err=True)
+            click.echo("  hint: add your image's digest to `spec.images` in the saved file", err=True)
     if drift := sum(each.drift for each in comparisons):
         print_error(
             f"{drift} of {len(comparisons)} capabilities differ from the CapabilityRecord `{declared.name}`",

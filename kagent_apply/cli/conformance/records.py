@@ -68,7 +68,7 @@ def declared_record(adapter: str, path: Path | None) -> CapabilityRecord:
     except RecordInvalidError as error:
         raise ConfigError(f"{path}: {'.'.join(map(str, error.field))}: {error.message}", error.hint) from None
     if record.adapter != adapter:
-        raise ConfigError(f"`{path}` was written for `--adapter {record.adapter}`", "correct `--adapter`")
+        raise ConfigError(f"`{path}` is for `{record.adapter}`, not `{adapter}`", "correct `--adapter`")
     return record
 
 

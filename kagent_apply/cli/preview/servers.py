@@ -115,7 +115,7 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
         for text in headers.values():
             reason = reason.replace(text, "[redacted]") if len(text) >= 8 else reason
         raise ConfigError(
-            printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the server and its URL"
+            printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the MCP server and its URL"
         ) from None
     return {it["name"]: PinnedTool(it) for it in found}
 

@@ -127,7 +127,7 @@ def open_session(
             _write_private(directory / _RECORD, conversation.model_dump_json())
         except BlockingIOError:
             hint = "exit the other `kagent-apply run`, or start a new conversation without `--continue`"
-            raise ConfigError("the conversation is already open", hint) from None
+            raise ConfigError("the conversation is already open in another process", hint) from None
         except OSError as error:
             raise _write_error(directory, error) from None
         for path in _records(directory.parent)[KEPT_CONVERSATIONS:]:

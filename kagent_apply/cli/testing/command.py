@@ -94,12 +94,12 @@ def command(
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(it.replaces_model for it in runners.values()):
         click.echo(
-            "note: these transcripts will count as out of date, because `--model` replaces the model",
+            "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date",
             err=True,
         )
     for file in () if agents else tests.orphans:
         tests.write(file, None)
-        click.echo(printable(f"deleted {file}, which belongs to no test"), err=True)
+        click.echo(printable(f"deleted {file}, whose test no longer exists"), err=True)
 
     if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # Unwind the stack, so that the state is deleted.
         signal.signal(signal.SIGTERM, lambda received, _frame: sys.exit(128 + received))

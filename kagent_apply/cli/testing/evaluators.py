@@ -123,7 +123,7 @@ def load_evaluator(spec: object) -> AnyEvaluator:
         hint = "run `kagent-apply test --schema` to see its arguments"
         raise ValueError(f"the arguments of `{name}` are invalid", hint) from None
     if getattr(evaluator, "model_settings", None):  # Its headers could send the key to another server.
-        raise ValueError("an LLM judge cannot have its own model settings", "remove `model_settings`")
+        raise ValueError("an evaluator cannot have its own model settings", "remove `model_settings`")
     return evaluator
 
 

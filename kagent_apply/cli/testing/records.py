@@ -74,7 +74,7 @@ def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str
     """
     if not turns or not file_name(name):
         raise ConfigError(
-            "a test needs a conversation and a name", "send a message, then type `/save-test NAME`"
+            "the chat is empty or the test has no name", "send a message, then type `/save-test NAME`"
         )
     checked = kagent_render.Project.open(project).check()
     names, tests = checked.report.names, checked.tests

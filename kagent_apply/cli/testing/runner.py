@@ -114,7 +114,7 @@ class AgentRunner:
         for place, name, known in uses:
             if name not in known and len(self._servers) == len(self._mocks.pins):
                 near = suggest(name, known)
-                hint = f"did you mean `{near}`?" if near else "name one tool from `.kagent/tools/`"
+                hint = f"did you mean `{near}`?" if near else "use a tool name from `.kagent/tools/`"
                 yield case.error(place, f"the agent's MCP servers have no tool `{name}`", hint)
 
     def _list_sub_agents(self) -> Iterator[str]:

@@ -154,7 +154,7 @@ class AuditLog:
         try:
             descriptor = self._open_descriptor()
         except AuditFileError as error:
-            self._warn(f"still writing to the old audit log: {error.message}; {error.hint}")
+            self._warn(f"still using the old audit log after rotation: {error.message}; {error.hint}")
             return
         with self._lock:
             previous, self._descriptor = self._descriptor, descriptor

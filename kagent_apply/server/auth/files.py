@@ -204,7 +204,7 @@ def _parse_yaml(path: str, data: bytes) -> tuple[object, Locator]:
         raise InvalidFileError(problem) from None
     if len(documents) != 1:
         raise InvalidFileError(
-            FileProblem(path, 1, "the file must contain exactly one YAML document", "check its contents")
+            FileProblem(path, 1, "the file must contain exactly one YAML document", "keep one document")
         )
     return documents[0].value, documents[0].locator
 

@@ -108,7 +108,7 @@ def test_every_target_has_driver(target: str) -> None:
 @pytest.mark.parametrize(("version", "target"), [("v1", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v1")])
 def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
     control = V1Control() if version == "v1" else V1Alpha1Control()
-    with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
+    with pytest.raises(DriverRejectedError, match=f"for the target `{target}` cannot run on Substrate"):
         _make_driver(version, control).prepare(revision(target=target), 1)
     assert not control.calls
 
