@@ -347,7 +347,7 @@ def driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> A
     Otherwise raise `DriverRejectedError`. The local backend can run revisions for any target.
     """
     if not settings.embedded and target.partition("/")[0] != settings.target.partition("/")[0]:
-        message = f"the revision targets `{target}`, but the server uses `{settings.target}`"
+        message = f"the revision targets `{target}`, but the server's `--target` is `{settings.target}`"
         raise DriverRejectedError(message, "render the agent for the server's target, or change `--target`")
     return driver
 

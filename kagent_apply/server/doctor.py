@@ -126,13 +126,13 @@ class _Doctor:
         yield Finding("ok", callers)
 
     def check_issuer(self) -> Findings:
-        warnings = ["the issuer did not answer"]
+        warnings = ["the OIDC issuer did not answer"]
         try:
             open_issuer(self._settings, warnings.append, time.monotonic).find_key(None)
         except AuthenticationUnavailableError:
-            hint = "check `--oidc-issuer` and `--oidc-ca`, or pass its keys with `--oidc-jwks`"
+            hint = "check `--oidc-issuer` and `--oidc-ca`, or pass the issuer's keys with `--oidc-jwks`"
             raise ConfigError(warnings[-1], hint) from None
-        yield Finding("ok", "its signing keys are available")
+        yield Finding("ok", "the issuer's signing keys are available")
 
     def check_permissions(self) -> Findings:
         api, writes = self._open_cluster(self._settings.namespaces), self._settings.cluster_writes
@@ -148,7 +148,7 @@ class _Doctor:
         ]
         if denied:
             raise ConfigError(f"the Kubernetes account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
-        yield Finding("ok", "the account has all permissions")
+        yield Finding("ok", "the Kubernetes account has the required permissions")
 
     def check_agents(self) -> Findings:
         settings = self._settings
@@ -197,7 +197,7 @@ class _Doctor:
         if (route := components.router_route(self._settings)) is None:
             raise ConfigError("the address of Substrate's router is not set", "set `--substrate-router`")
         run_on_loop(_connect(route))
-        yield Finding("ok", "it accepts connections")
+        yield Finding("ok", "Substrate's router accepts connections")
 
     def check_worker_pools(self) -> Findings:
         try:
@@ -217,13 +217,13 @@ class _Doctor:
                 yield Finding("ok", f"a WorkerPool has the labels `{labels}`")
             else:
                 hint = f"create a WorkerPool with replicas and the labels `{labels}`"
-                yield Finding("failed", f"no WorkerPool with workers matches `{name}`", hint)
+                yield Finding("failed", f"no WorkerPool with replicas can run agent `{name}`", hint)
 
     def check_images(self) -> Findings:
         placeholders = sorted({image for it in self._revisions.values() for image in it.placeholder_images()})
         for image in placeholders:
             hint = "set your own image and tag, then run `kagent-render upgrade`"
-            yield Finding("failed", f"the digest of `{image}` is all zeros", hint)
+            yield Finding("failed", f"`{image}` has a placeholder digest (all zeros)", hint)
         if self._revisions and not placeholders:
             yield Finding("ok", "no image has a placeholder digest")
 

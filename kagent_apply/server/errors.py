@@ -75,7 +75,7 @@ def invalid_argument(violations: Sequence[FieldViolation]) -> RpcError:
 
 def malformed_request() -> RpcError:
     """Build the error for a request that is not a valid protobuf message."""
-    message, hint = "cannot decode the request", "check that the client uses matching `.proto` files"
+    message, hint = "cannot decode the request", "use the server's `.proto` files in the client"
     return RpcError(RpcFailure("INVALID_ARGUMENT", Reason.MALFORMED_REQUEST, message, hint))
 
 

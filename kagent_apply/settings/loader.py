@@ -24,8 +24,6 @@ ENV_PREFIX: Final = "KAGENT_APPLY_"
 
 _MAX_QUOTED_CHARS: Final = 60
 
-_LOOPBACK_HINT: Final = "or listen on `127.0.0.1`"
-
 
 class SettingsError(ConfigError):
     """The settings are invalid. `problems` lists every error found."""
@@ -234,10 +232,12 @@ def _check_exposure(settings: Settings) -> Iterator[ConfigError]:
 def _check_exposed(settings: Settings, name: str) -> Iterator[ConfigError]:
     exposed, for_actors = f"a non-loopback `{flag_name(name)}` address", name == "tools_listen"
     if not settings.tls_cert and not (for_actors and settings.tools_plaintext):
-        yield ConfigError(f"{exposed} requires TLS", f"set `--tls-cert` and `--tls-key`, {_LOOPBACK_HINT}")
+        yield ConfigError(
+            f"{exposed} requires TLS", "set `--tls-cert` and `--tls-key`, or listen on `127.0.0.1`"
+        )
     if not settings.authenticated and not for_actors:
         methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
-        yield ConfigError(f"{exposed} requires authentication", f"set {methods}, {_LOOPBACK_HINT}")
+        yield ConfigError(f"{exposed} requires authentication", f"set {methods}, or listen on `127.0.0.1`")
     if settings.embedded:
-        hint = f"the local backend does not isolate agents; set `--substrate`, {_LOOPBACK_HINT}"
+        hint = "the local backend does not isolate agents; set `--substrate`, or listen on `127.0.0.1`"
         yield ConfigError(f"{exposed} requires an external Substrate", hint)

@@ -107,7 +107,7 @@ def run_migrations(url: URL, *, commit: bool) -> None:
     except SQLAlchemyError as error:
         raise StoreOpenError(
             f"cannot open the store: the PostgreSQL server {_describe_error(error)}",
-            "check the server, the URL in `--store`, and that its user may create tables",
+            "check the URL in `--store`, that PostgreSQL is running, and that the user may create tables",
         ) from None
     finally:
         migrating.dispose()

@@ -83,7 +83,7 @@ def _write_entry(directory: Path, package: Package) -> None:
         path.chmod(file.mode)
     # Some file systems lose executable bits or change names. Such a copy would later look corrupt.
     if tree_digest(read_content(WorkTree(directory), content_name(digest))) != digest:
-        raise OSError("the file system changed the files")
+        raise OSError("the file system did not preserve the names or modes of the cached files")
     entry = {"treeDigest": digest, "links": dict(package.links), "outside": package.outside}
     (directory / _ENTRY_NAME).write_text(json.dumps(entry))
 

@@ -66,14 +66,14 @@ class GitFetcher:
         assert isinstance(origin, GitSource)
         try:
             if not is_object_id(origin.commit):
-                raise GitFetchError("the commit is not a full commit ID")
+                raise GitFetchError("`commit` is not a full commit ID")
             access = Access(origin.url, self._user_settings())
             with tempfile.TemporaryDirectory(prefix="kagent-git-") as directory:
                 clone = Clone(Path(directory), origin.commit, access, context)
                 return _fetch_package(clone, paths, context.limits)
         except ObjectError as error:
             message = f"{format_origin(origin)} could not be fetched: {error.message}"
-            hint = "check that `commit` is the ID of a commit, and run `git fsck` on the server"
+            hint = "check that `commit` is not a tag or tree ID; run `git fsck` on the remote repository"
             raise ArtifactError(Reason.ARTIFACT_FETCH_FAILED, message, hint) from None
         except OSError as error:
             message = f"{format_origin(origin)} could not be saved: {error.strerror}"
@@ -221,7 +221,7 @@ class _TreeWalker:
                 self._count(1)
                 name = unicodedata.normalize("NFC", raw.decode(errors="surrogateescape"))
                 if not name or "/" in name:
-                    raise ObjectError(f"the tree `{tree}` has an entry with an invalid name")
+                    raise ObjectError(f"the Git tree `{tree}` has an entry with an invalid name")
                 if entries.setdefault(name, entry) is not entry:
                     raise ArchiveError(Violation.NAME_COLLISION, name)
         return self._trees[tree]

@@ -123,7 +123,7 @@ def _verify_outcome(
         f"{format_source(source)} differs from its vendored copy in `{content_directory(expected)}`: "
         f"expected `{expected}`, got `{found}` from the source itself",
         hint="check whether the source or the vendored copy was tampered with; restore the copy from Git, "
-        "or delete it and its index entry to vendor the new content",
+        "or delete the copy and its entry in the vendor index to accept the new content",
     )
 
 
@@ -273,7 +273,7 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
         if line is not None:
             raise _not_vendorable_error(
                 source,
-                f"line {line} of `{sanitize_text(path)}` would make Git alter the files on checkout",
+                f"line {line} of `{sanitize_text(path)}` would make Git alter the vendored files on checkout",
                 "remove that file from the artifact, or choose a `source.path` that excludes it",
             )
 

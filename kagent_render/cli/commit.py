@@ -42,9 +42,9 @@ from kagent_render.pipeline.results import exit_code_for
     metavar="[REMOTE]",
     help="Push the branch to REMOTE. Default: the branch's push remote, or `origin`.",
 )
-@click.option("-m", "--message", help="Commit message. A trailer with the source commit is appended.")
+@click.option("-m", "--message", help="Commit message. The source commit's ID is added as a trailer.")
 @click.option("--keep-going", is_flag=True, help="Commit the valid agents even if others fail.")
-@click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
+@click.option("--allow-empty", is_flag=True, help="Proceed even if a project has no agents left.")
 @click.option("--forward", is_flag=True, help="Do nothing if the branch was rendered from a newer commit.")
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(

@@ -37,7 +37,7 @@ FORMATS = ("text", "json", "markdown", "html")
 @click.option(
     "--output-branch",
     metavar="REF",
-    help="Branch that `commit` writes. Its locks supply the artifact and image digests.",
+    help="Read artifact and image digests from this branch, which `commit` writes.",
 )
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
 @click.option("--fail-on", type=click.Choice(["widening"]), help="Exit with 1 if an agent gains access.")

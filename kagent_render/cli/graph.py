@@ -104,7 +104,7 @@ def _query_impact(projects: Sequence[Selection], overviews: Sequence[Overview], 
     ]
     if all(impact is None for impact in impacts):
         suggestion = suggest_sorted_name(query, sorted(set().union(*map(list_objects, overviews))))
-        usage = "use `[NAMESPACE/]KIND/NAME`, the path of a manifest, an artifact or an image"
+        usage = "use `[NAMESPACE/]KIND/NAME`, a manifest's path, or an artifact or image reference"
         hint = f"did you mean `{suggestion}`?" if suggestion else usage
         raise RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
     return [impact or {} for impact in impacts]

@@ -45,7 +45,7 @@ _ATTRIBUTES = "rendered/.gitattributes"
     "--target",
     type=click.Choice(list(TARGETS)),
     metavar="TARGET",
-    help=f"What runs the agents: {', '.join(TARGETS)}. Detected from the agents in PATH.",
+    help=f"What runs the agents: {', '.join(TARGETS)}. Default: detected from the manifests.",
 )
 @click.option(
     "-n",
@@ -88,9 +88,7 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
 def _adopt(path: Path, survey: Survey, target: str) -> None:
     configs = {name: propose_config(survey, name, target, it) for name, it in survey.environments.items()}
     if len(configs) > 1:
-        click.echo(
-            "some entry points define the same objects, so each environment gets its own project", err=True
-        )
+        click.echo("creating a project per environment, since entry points define the same objects", err=True)
     _create_project(path, {posixpath.join(name, CONFIG_FILE): it[0] for name, it in configs.items()}, target)
     lines = (
         [f"objects without a namespace go into `{survey.namespace}`; see spec.namespace"]
@@ -100,7 +98,7 @@ def _adopt(path: Path, survey: Survey, target: str) -> None:
     if placeholders := next(iter(configs.values()))[1]:
         lines.append(f"replace the placeholders in {CONFIG_FILE}: {', '.join(placeholders)}")
     if directories := survey.separate_directories:
-        problem = "belong to no environment" if len(configs) > 1 else "are also defined elsewhere"
+        problem = "are not part of any environment" if len(configs) > 1 else "are defined more than once"
         lines.append(f"some objects {problem}; give their directories separate projects:")
         lines += [f"  kagent-render init {shlex.quote(str(path / it))}" for it in directories]
     step = "migrate --dry-run" if survey.needs_migration and target != V0_TARGET else "render"

@@ -34,7 +34,7 @@ from kagent_render.sources.git.repository import find_work_tree_root
 @click.option(
     "--allow-shell",
     is_flag=True,
-    help="Accept that kagent 1.0 gives every agent a shell, but no other new access.",
+    help="Accept only one kind of new access: the shell that kagent 1.0 gives agents.",
 )
 @click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")
 @click.option("--keep-going", is_flag=True, help="Convert the other Agents if some cannot be converted.")
@@ -57,8 +57,7 @@ def command(
     if os.path.lexists(recovery_file):
         raise RenderError(
             "an earlier migration was interrupted, and may have converted only some files",
-            f"restore them with the commands in `{os.path.relpath(recovery_file)}`, "
-            "which also delete that file; then migrate again",
+            f"restore the files with the commands in `{os.path.relpath(recovery_file)}`, then migrate again",
         )
     options = CliOptions(path, offline=offline, verbose=True)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)

@@ -90,7 +90,7 @@ _COMMON = (
         metavar="N",
         help="Parallel downloads. Default: 8.",
     ),
-    _downloads("--no-cache", is_flag=True, help="Do not reuse earlier downloads and results."),
+    _downloads("--no-cache", is_flag=True, help="Do not use cached downloads and results."),
     output_section("--strict", is_flag=True, help="Treat warnings as errors."),
     output_section("-v", "--verbose", is_flag=True, help="Show notes and do not shorten lists."),
     color_option,

@@ -53,7 +53,7 @@ _PARTIAL_INDEX_PREFIX: Final = "next-index-"
 )
 @click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if files changed or need to be staged.")
-@click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
+@click.option("--allow-empty", is_flag=True, help="Proceed even if a project has no agents left.")
 def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty: bool) -> None:
     """Compile the agents in PATH and write their locks, manifests and kustomizations.
 

@@ -113,7 +113,7 @@ def _spellings(owner: Owner) -> tuple[str, ...]:
 def _unknown_agent_error(name: str, known: Collection[Owner]) -> RenderError:
     spellings = {text for owner in known for text in _spellings(owner) if text.count("/") == name.count("/")}
     suggestion = suggest_sorted_name(name, sorted(spellings))
-    hint = f"did you mean `{suggestion}`?" if suggestion else "run `kagent-render graph --brief` to list them"
+    hint = f"did you mean `{suggestion}`?" if suggestion else "run `kagent-render graph --brief` for a list"
     return RenderError(f"no agent is named `{printable(name)}`", hint)
 
 

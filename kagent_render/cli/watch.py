@@ -41,7 +41,7 @@ _NOT_TEMPORARY = watchfiles.DefaultFilter()
 
 @click.command(cls=Command)
 @shared_options(path_argument, offline_option, update_images_option, formats=("text",))
-@click.option("--check", "locked", is_flag=True, help="Check instead of rendering.")
+@click.option("--check", "locked", is_flag=True, help="Run `check` instead of `render` on each change.")
 @click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 def command(options: CliOptions, keep_going: bool) -> None:
     """Render PATH, then render it again whenever an input file changes.
@@ -156,7 +156,7 @@ class _WatchSession:
         except RenderError as error:
             if report_error(error) is None:
                 raise
-            self._print_status("nothing was done", changed, failed=True)
+            self._print_status("stopped by the error above", changed, failed=True)
 
     def _find_missing_path(self) -> Path | None:
         """Return the watched PATH argument or its project's `kagent-render.yaml`, if either was deleted."""
@@ -188,7 +188,7 @@ class _WatchSession:
             prefix = f"{self._display_path(report.root.directory)}: " if len(reports) > 1 else ""
             self._print_status(prefix + text + self._format_totals(report), changed, failed=failed)
         if unchanged and unchanged == len(reports):
-            self._print_status(f"{unchanged} projects, nothing to do", changed, failed=False)
+            self._print_status(f"all {unchanged} projects are unchanged", changed, failed=False)
 
     def _print_new(self, report: RootReport) -> None:
         """Print all errors, but only the warnings and notes that are new since the last render or check."""

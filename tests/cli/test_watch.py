@@ -200,7 +200,7 @@ def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) ->
     watch.edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
     watch.wait_for("✓ two: 3 agents prepared, wrote")
     (tmp_path / "one/critic.yaml").touch()
-    watch.wait_for("✓ 2 projects, nothing to do")
+    watch.wait_for("✓ all 2 projects are unchanged")
     with watch.paused():
         write_team(tmp_path / "three")
     watch.wait_for("✓ three: 3 agents prepared, wrote")

@@ -114,9 +114,9 @@ def open_issuer(settings: Settings, warn: Warn, clock: Clock) -> OidcAuth:
         AccessConfigError: A setting, the JWKS file or the CA bundle is invalid.
     """
     if not _is_safe_url(settings.oidc_issuer):
-        raise AccessConfigError("`--oidc-issuer` is not an HTTPS URL", "use the `iss` claim of your tokens")
+        raise AccessConfigError("`--oidc-issuer` is not an HTTPS URL", "set it to your tokens' `iss` claim")
     if not settings.oidc_audiences or not all(settings.oidc_audiences):
-        raise AccessConfigError("`--oidc-audiences` is empty", "list the `aud` values of your tokens")
+        raise AccessConfigError("`--oidc-audiences` is empty", "set it to your tokens' `aud` values")
     if not is_valid_name(f"{settings.oidc_prefix}a"):
         raise AccessConfigError("`--oidc-prefix` is not a valid name prefix", "use a prefix such as `corp:`")
     if settings.oidc_jwks:
@@ -194,7 +194,7 @@ class _PublishedKeys:
         """Return the URL of the keys (OpenID Connect Discovery, section 4)."""
         document = self._download(f"{self._url.rstrip('/')}/.well-known/openid-configuration")
         if document.get("issuer") != self._url:
-            raise ValueError("the discovery document belongs to a different issuer")
+            raise ValueError("the `issuer` in the discovery document differs from `--oidc-issuer`")
         url = str(document.get("jwks_uri"))
         if not _is_safe_url(url) or urlsplit(url).scheme not in ("https", urlsplit(self._url).scheme):
             raise ValueError("the discovery document has no HTTPS `jwks_uri`")

@@ -23,7 +23,7 @@ CONTROLLER_MESSAGES: Final = {
     EventKind.STATUS_WRITTEN: (logging.DEBUG, "updated status"),
     EventKind.TEMPLATE_DELETED: (logging.INFO, "deleted unused ActorTemplate"),
     EventKind.TEMPLATE_KEPT: (logging.INFO, "cancelled deletion of ActorTemplate"),
-    EventKind.DELETION_HELD: (logging.WARNING, "garbage collection is paused"),
+    EventKind.DELETION_HELD: (logging.WARNING, "garbage collection of ActorTemplates is paused"),
     EventKind.FAILED: (logging.WARNING, "reconciliation failed"),
 }
 """The log level and message for each kind of controller event."""
@@ -82,7 +82,7 @@ class EventReporter:
         for server in task.metadata.fields.get(DRIFT_KEY, Value()).list_value.values:
             self._metrics.record_drift(instance.agent, server.string_value)
             _TASK_LOG.warning(
-                "MCP server differs from its pin", extra=fields | {"server": server.string_value}
+                "MCP server's tool set differs from its pin", extra=fields | {"server": server.string_value}
             )
         if task.status.state in (TASK_STATE_FAILED, TASK_STATE_REJECTED):
             cause = {"reason": failure.reason, "problem": failure.message} if failure else {}
@@ -144,7 +144,7 @@ class EventReporter:
                 log.info("loaded commit", extra={"commit": commit, "agents": pairs})
             case revisions.ListingProblem(problem, commit):
                 log.warning(
-                    "cannot load all agents of the commit", extra={"problem": problem, "commit": commit}
+                    "cannot load some agents in the commit", extra={"problem": problem, "commit": commit}
                 )
             case revisions.InitialSyncDone():
                 self._log_initial_sync(event)
@@ -175,7 +175,7 @@ class EventReporter:
             fields |= {"behind": event.behind, "problem": event.example.problem}
             fields |= _pair_fields(event.example.agent)
             _REVISION_LOG.warning(
-                "some agents do not serve their committed revision; one example is shown", extra=fields
+                "cannot serve the committed revision of some agents; one example is shown", extra=fields
             )
 
     def on_controller(self, event: ControllerEvent) -> None:

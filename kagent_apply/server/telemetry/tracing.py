@@ -42,7 +42,7 @@ def open_tracer(
         return nullcontext(NoOpTracer())
     protocol = _find_variable(environment, _PROTOCOL_VARIABLES)
     if protocol and environment[protocol].strip() != "grpc":
-        raise ConfigError(f"`{protocol}` selects an unsupported protocol", "set it to `grpc`")
+        raise ConfigError(f"`{protocol}` is set to an unsupported tracing protocol", "set it to `grpc`")
     return _open_otlp_tracer(version, flush_timeout)
 
 

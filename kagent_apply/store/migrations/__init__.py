@@ -23,7 +23,7 @@ def migrate(connection: Connection) -> None:
     if found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
             "the store was written by an incompatible version of kagent-apply",
-            "upgrade kagent-apply, or use another store",
+            "upgrade kagent-apply, or point `--store` at another database",
         )
     if found != set(steps.get_heads()):
         command.upgrade(config, "head")

@@ -105,7 +105,7 @@ class RegistryClient:
         if status in {401, 403}:
             raise self._denied
         if status == 429:
-            hint = f"wait, log in with `docker login {host}`, or set a mirror in `artifacts.oci.mirrors`"
+            hint = f"retry later, run `docker login {host}`, or set a mirror in `artifacts.oci.mirrors`"
             raise fetch_error(f"`{host}` is rate limiting requests", hint, transient=True)
         if status != 200:
             raise fetch_error(f"`{host}` returned HTTP {status}", transient=is_transient_status(status))
@@ -267,7 +267,7 @@ def translate_errors(host: str) -> Iterator[None]:
         raise _tls_error(error, host) from None
     except exceptions.ProxyError:
         hint = "check `HTTPS_PROXY` and `NO_PROXY`"
-        raise fetch_error(f"the proxy connection for `{host}` failed", hint) from None
+        raise fetch_error(f"the connection to `{host}` through the proxy failed", hint) from None
     except (exceptions.ConnectionError, HTTPError, ConnectionError):
         message = f"the connection to `{host}` failed"
         raise fetch_error(message, _NETWORK_HINT, transient=True, unreachable=True) from None

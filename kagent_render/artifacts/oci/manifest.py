@@ -278,12 +278,12 @@ def check_layer(layer: Descriptor) -> None:
     if layer.urls:
         raise unsafe_error(
             f"its layer `{layer.digest}` is hosted outside the registry (`urls`)",
-            "publish it again with all of its layers in the registry",
+            "publish the artifact again with all of its layers in the registry",
         )
     if media_type != EMPTY and TITLE not in layer.annotations and tar_compression(media_type) is None:
         raise unsafe_error(
             f"a layer of the media type `{sanitize_text(media_type)}` is not a tar archive and has no title",
-            f"publish it as an image, as a tar archive, or as files with the annotation `{TITLE}`",
+            f"publish the artifact as an image, a tar archive, or files with the annotation `{TITLE}`",
         )
 
 

@@ -90,12 +90,12 @@ class Registry:
             if isinstance(document, ImageManifest):
                 return document
             descriptor = select_manifest(document.manifests, parse_platform(platform))
-        raise unsafe_error(f"its indexes are nested more than {_MAX_INDEX_DEPTH - 1} levels deep")
+        raise unsafe_error(f"its image indexes are nested more than {_MAX_INDEX_DEPTH - 1} levels deep")
 
     def fetch_layers(self, manifest: ImageManifest) -> list[TarLayer | FileLayer]:
         """Download a manifest's layers in order. Raises ArchiveError if their total size is too large."""
         if (manifest.config.size or 0) > MAX_DOCUMENT_BYTES:
-            raise too_large_error("its configuration is larger than 4 MiB")
+            raise too_large_error("its image configuration is larger than 4 MiB")
         check_layers(manifest.layers)
         unique = {(layer.digest, layer.size): layer for layer in manifest.layers}
         if sum(layer.size or 0 for layer in unique.values()) > self._limits.archive:

@@ -66,9 +66,9 @@ def check_model_headers(model: ModelConfig, program: str, reserved: Collection[s
     seen: set[str] = set()
     for name, value in (model.spec.get("defaultHeaders") or {}).items():
         if name.lower() in seen:
-            message, hint = f"duplicate header; {program} sends only one", "remove the duplicate"
+            message, hint = f"{program} sends a repeated header only once", "remove the duplicate"
         elif name.lower() in reserved:
-            message, hint = f"{program} sets the header itself", "remove the header"
+            message, hint = f"this header is reserved by {program}", "remove the header"
         elif not is_header_name(name) or not is_header_value(value):
             message = "the header has an invalid name or value"
             hint = "use printable ASCII without leading or trailing whitespace"

@@ -136,7 +136,7 @@ def _check_model(provider: Provider) -> Iterator[Diagnostic]:
         yield model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
             ("spec", "model"),
-            f"Claude Code would not send the model name `{model.model}` unchanged",
+            f"Claude Code would rewrite the model name `{model.model}` before calling the provider",
             hint="use the full model name, such as `claude-sonnet-4-5`",
         )
     yield from _check_region(provider)

@@ -128,7 +128,7 @@ def _openai_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]
         yield ("spec", "openAI", "baseUrl"), message, "remove the query or fragment"
     organization = str(provider.block.get("organization") or "-")
     if not is_header_value(organization):
-        message = "Codex sends `organization` as a header, but this is not a valid header value"
+        message = "`organization` is not a valid header value, and Codex sends it in an HTTP header"
         yield ("spec", "openAI", "organization"), message, "use the organization ID"
 
 

@@ -132,7 +132,7 @@ def _check_claude_or_codex(bundle: Bundle) -> Iterator[Diagnostic]:
         yield from _check_model(variant, provider)
     for child in root.children:
         for tool in child.tools:
-            hint = f"move the binding to the parent, or {_OTHER_HARNESS}"
+            hint = f"move the binding to the parent agent, or {_OTHER_HARNESS}"
             yield _rejected(variant, tool.provenance, "does not allow a sub-agent to have tools", hint)
         are_known = child.optional_provider and root.optional_provider
         if are_known and _connection_settings(child) != _connection_settings(root):
@@ -159,7 +159,7 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
         block = PROVIDERS[model.provider].block
         if provider.block.get("apiFormat") != "responses":
             yield reject(
-                (block, "apiFormat"), "requires the Responses API", "set `openAI.apiFormat: responses`"
+                (block, "apiFormat"), "requires OpenAI's Responses API", "set `openAI.apiFormat: responses`"
             )
         if provider.block.get("organization"):
             yield reject((block, "organization"), "does not support `organization`", "remove the field")
@@ -169,7 +169,7 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
                 ("model",), "runs only OpenAI models on Bedrock", "use a model ID that starts with `gpt-`"
             )
         if variant is Variant.CLAUDE and model.spec.get("apiKeySecretKey"):
-            problem = "reads the Bedrock token from the Secret key `AWS_BEARER_TOKEN_BEDROCK`"
+            problem = "always reads the Bedrock token from the Secret key `AWS_BEARER_TOKEN_BEDROCK`"
             yield reject(("apiKeySecretKey",), problem, "remove `apiKeySecretKey`")
 
 
@@ -210,7 +210,7 @@ def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diag
             yield server.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 ("spec", *field),
-                f"the `{variant}` runtime of kagent 1.0 could expand `${{...}}` from its environment",
+                f"the `{variant}` runtime of kagent 1.0 could expand `${{...}}` as an environment variable",
                 hint="remove `${`; to send a Secret, use `headersFrom` with `valueFrom`",
                 sensitive=True,
             )
@@ -229,7 +229,7 @@ def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[D
                 bundle.harness.variant,
                 Provenance(client.document, ("spec", "tokenPassthrough")),
                 f"cannot forward the caller's token to `{origin}`, because {without_token[origin].title}"
-                " calls the same origin without it",
+                " calls the same origin without `tokenPassthrough`",
                 "set `tokenPassthrough` on both objects, or use separate host names",
             )
 

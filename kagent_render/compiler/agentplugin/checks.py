@@ -70,14 +70,14 @@ def _report_missing_profile(plugin: AgentPlugin) -> Diagnostic:
         return plugin.document.diagnostic(
             Reason.PROFILE_NOT_FOUND,
             _PROFILE_FIELD,
-            f"the plugin will load only after the cluster for profile `{plugin.profile}` is onboarded",
-            hint="check that the cluster is onboarded under this name",
+            f"the plugin loads only after kube-agents onboards the cluster of profile `{plugin.profile}`",
+            hint="check that `targetProfile` matches the name of that cluster's profile",
             severity=Severity.INFO,
         )
     return plugin.document.diagnostic(
         Reason.PROFILE_NOT_FOUND,
         _PROFILE_FIELD,
-        f"profile `{plugin.profile}` is never created, so the plugin would not load",
+        f"kube-agents never creates the profile `{plugin.profile}`, so the plugin would not load",
         hint=f"use `{PLATFORM_PROFILE}` or a `cluster-*` profile, or omit `targetProfile` for the default",
         severity=Severity.WARNING,
     )
@@ -98,7 +98,7 @@ def _report_mount_conflict(volume: PluginVolume, conflicts: str, agent: str) -> 
     return volume.plugin.document.diagnostic(
         Reason.PLUGIN_MOUNT_CONFLICT,
         ("metadata", "name"),
-        f"PlatformAgent `{agent}` already uses {conflicts} in `spec.deployment`",
+        f"PlatformAgent `{agent}` already uses this plugin's {conflicts} in `spec.deployment`",
         hint="rename the plugin, or change the PlatformAgent's volume or mount",
         severity=Severity.WARNING,
     )
@@ -179,11 +179,11 @@ def _report_tag(
 
 def _report_moved_tag(plugin: AgentPlugin, image: PluginImage, before: str, now: str) -> Diagnostic:
     updated = image.digest == now
-    pin_hint = f"use `{plugin.image}@{before}` to keep the old one"
+    pin_hint = f"use `{plugin.image}@{before}` to keep the old image"
     return _image_warning(
         plugin,
         Reason.IMAGE_TAG_MOVED,
-        f"`{plugin.image}` moved from `{abbreviate_hashes(before)}` to `{abbreviate_hashes(now)}`",
+        f"the tag `{plugin.image}` moved from `{abbreviate_hashes(before)}` to `{abbreviate_hashes(now)}`",
         f"review the new image, or {pin_hint}"
         if updated
         else f"run `kagent-render render --update-images` to accept the new image, or {pin_hint}",
@@ -194,7 +194,7 @@ def _report_deleted_tag(plugin: AgentPlugin, before: str, now: PullFailure) -> D
     return _image_warning(
         plugin,
         Reason.IMAGE_TAG_MOVED,
-        f"`{plugin.image}` is locked to `{abbreviate_hashes(before)}`, but the tag is gone: {now.cause}",
+        f"`{plugin.image}` is locked to `{abbreviate_hashes(before)}`, but the tag was deleted: {now.cause}",
         f"pin it as `{plugin.image}@{before}`",
     )
 
@@ -221,7 +221,7 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
             Reason.PLUGIN_IMAGE_MISMATCH,
             f"the image `{plugin.image}` of plugin `{plugin.name}` has unexpected contents: "
             + "; ".join(problems),
-            f"publish it with `__init__.py` and a `plugin.yaml` that has `name: {plugin.name}` at its root",
+            f"put `__init__.py` and a `plugin.yaml` with `name: {plugin.name}` at the root of the image",
         )
 
 

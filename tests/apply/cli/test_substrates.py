@@ -104,10 +104,10 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
     with _substrate(name, tmp_path) as flags:
         args = ("--repo", str(repository), "--target", version.target, "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
-            server.until("some agents do not serve their committed revision")
+            server.until("cannot serve the committed revision of some agents")
             pairs = server.pairs()
             (problem,) = {pair["problem"] for pair in pairs.values()}
-            mismatch = f"the server uses `{version.target}`"
+            mismatch = f"the server's `--target` is `{version.target}`"
             assert mismatch in problem
             assert not [pair for pair in pairs.values() if pair.get("serving")]
             done = server.call("create", *AGENT)

@@ -270,7 +270,7 @@ def test_slow_issuer_delays_only_one_request(provider: Provider) -> None:
         ({"status": 302}, "302"),
         ({"keys": b"<html>"}, "Expecting value"),
         ({"keys": b'{"keys": [7]}'}, "keys"),
-        ({"discovery": {"issuer": "https://evil.example"}}, "different issuer"),
+        ({"discovery": {"issuer": "https://evil.example"}}, "differs from `--oidc-issuer`"),
         ({"discovery": {"jwks_uri": "http://127.0.0.1:1/keys"}}, "jwks_uri"),
         ({"discovery": {"jwks_uri": "file:///etc/passwd"}}, "jwks_uri"),
         ({"discovery": {"jwks_uri": None}}, "jwks_uri"),
