@@ -190,7 +190,7 @@ def check_harness_env(
             yield _variable_diagnostic(
                 variable,
                 Reason.RESERVED_ENV_NAME,
-                f"`{variable.name}` is set for every runtime and cannot be set by a Harness",
+                f"`{variable.name}` is set automatically and cannot be set by a Harness",
                 "remove the entry",
             )
         elif variable.name in reserved:

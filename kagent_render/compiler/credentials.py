@@ -239,7 +239,7 @@ def _jwt_headers(bundle: Bundle, adapter: Adapter) -> Iterator[SecretHeader]:
 def check_without_gateway(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
     """Report credentials that cannot be sent on a target that has no egress gateway."""
     for use in (*policy_headers(bundle), *_jwt_headers(bundle, adapter)):
-        message = "this credential requires an egress gateway, which the target does not have"
+        message = "this credential must be injected by an egress gateway, but the target has none"
         yield _credential_diagnostic(use.origin, message, "use the target `ateapi/v1`, or remove the field")
 
 
@@ -337,7 +337,7 @@ def _check_literals(
         if use is None:
             continue
         forwards = header is None or literal.origin.field == ("spec", "tokenPassthrough")
-        behavior = "forwards the caller's API key" if forwards else f"sets `{header}` to a literal"
+        behavior = "forwards the caller's API key" if forwards else f"sets `{header}` to a fixed value"
         hint = f"remove `{literal.origin.field[-1]}`" if forwards else "remove the value"
         yield _credential_diagnostic(
             literal.origin,
@@ -544,12 +544,12 @@ def is_valid_secret_ref(namespace: str, secret: SecretKeyRef) -> bool:
 def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
     if isinstance(use.secret, SecretKeyRef) and not is_valid_secret_ref(namespace, use.secret):
         message = f"`{use.variable or 'secretKeyRef'}` references an invalid Secret name or key"
-        yield _credential_diagnostic(use.origin, message, "correct the reference")
+        yield _credential_diagnostic(use.origin, message, "correct the name or key")
     elif not is_header_name(use.header):
         message = f"`{use.header[:64]}` is not a valid HTTP header name (RFC 9110 §5.1)"
         yield _credential_diagnostic(_header_field(use), message, "use letters, digits and `-`")
     elif use.header in FRAMING_HEADERS:
-        message = f"cannot inject a Secret into the connection header `{use.header}`"
+        message = f"cannot inject a Secret into header `{use.header}`, which controls the HTTP connection"
         yield _credential_diagnostic(_header_field(use), message, "send the credential in another header")
 
 
@@ -600,8 +600,8 @@ def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterato
     cloud, field, hint = _METADATA_PROVIDERS[name]
     yield _credential_diagnostic(
         Provenance(provider.model.document, field),
-        f"provider `{name}` has no key and would get one from {cloud} metadata server, which the egress"
-        " policy blocks",
+        f"provider `{name}` has no key, so it would get credentials from {cloud} metadata server, which the"
+        " egress policy blocks",
         hint,
         Severity.WARNING,
     )

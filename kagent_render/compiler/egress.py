@@ -166,7 +166,7 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
         if problem is not None and use.host_field is not None:
             hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
             if use.destination.host in ("127.0.0.1", "::1"):
-                hint = "write `localhost` instead, which `kagent-apply run` and the local backend can reach"
+                hint = "write `localhost` instead; it works with `kagent-apply run` and the local backend"
             yield _egress_error(use.host_field, problem, hint)
 
 
@@ -213,7 +213,7 @@ def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
             f"{use.caller} calls port {destination.port} of `{destination.host}` over"
             f" `{destination.scheme}`, but {other.caller} uses `{other.destination.scheme}`; an egress"
             " policy allows one scheme per port",
-            "use the same scheme or separate ports",
+            "use the same scheme in both URLs, or use different ports",
         )
 
 

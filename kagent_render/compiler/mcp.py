@@ -60,7 +60,7 @@ def _check_literal_credential(server: McpServer, index: int, name: str, value: s
         server.document.diagnostic(
             Reason.CREDENTIAL_LITERAL,
             ("spec", "headersFrom", index, "valueFrom"),
-            "the ConfigMap's value looks like a credential",
+            "this header's value in the ConfigMap looks like a credential",
             hint="keep the value in a Secret and refer to it with `type: Secret`",
             severity=Severity.WARNING,
             sensitive=True,

@@ -31,7 +31,7 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
                 Reason.FIELD_IGNORED,
                 ("spec", "systemPrompt"),
                 "`{{ ... }}` is sent to the model unexpanded, because `promptTemplate` is not set",
-                hint="add `promptTemplate: {}` to expand it",
+                hint="add `promptTemplate: {}` to expand the prompt as a Go template",
                 severity=Severity.WARNING,
             )
     for agent in inventory.agents.values():
@@ -56,7 +56,7 @@ def _check_dedicated(
     names = list_dedicated(owner.document)
     if names and (config.locks_only or config.replaces_runtimes):
         message = "kagent's controller ignores this annotation, and would run the sub-agents as Shared"
-        hint = "remove it, or use the target `ateapi/v1` with `kagent-apply`"
+        hint = "remove the annotation, or use the target `ateapi/v1` with `kagent-apply`"
         yield owner.document.diagnostic(Reason.CAPABILITY_UNSUPPORTED, field, message, hint=hint)
     elif unknown := [name for name in names if name not in bindings]:
         message = f"{owner.title} has no `subAgent` named `{unknown[0]}`"

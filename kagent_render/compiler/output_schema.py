@@ -126,7 +126,7 @@ def _find_problems(root: Any, *, strict: bool) -> Iterator[_Problem]:
             yield path, "a schema must be an object", "write a schema such as `{type: string}`"
         for keyword, value in schema.items():
             if keyword not in _KEYWORDS:
-                hint = f"state the rule in a `description`, and use only {format_choices(list(_KEYWORDS))}"
+                hint = f"explain the constraint in `description`; use only {format_choices(list(_KEYWORDS))}"
                 yield (*path, keyword), f"the keyword `{keyword}` is not supported", hint
             is_valid, expected = _KEYWORDS[keyword]
             if not is_valid(value):

@@ -31,7 +31,7 @@ def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iter
         yield source.document.diagnostic(
             Reason.CAPABILITY_UNSUPPORTED,
             source.field,
-            f"the runtime could replace `{_MARKER}...]__` with the value of an environment variable",
+            f"`{_MARKER}...]__` is not allowed: the runtime could expand it to an environment variable",
             hint=f"remove `{_MARKER}`; to send a Secret to an MCP server, use `headersFrom` with `valueFrom`",
         )
 

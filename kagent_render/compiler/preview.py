@@ -44,7 +44,7 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
                 ("spec", *field),
                 "this run replaces the IP address with `localhost`, because Substrate's egress rules allow"
                 " only host names",
-                hint="write `localhost` here, so that `kagent-render render` accepts it too",
+                hint="write `localhost` here, because `kagent-render render` rejects the IP address",
                 severity=Severity.WARNING,
             )
         )

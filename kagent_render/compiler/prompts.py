@@ -23,8 +23,8 @@ ConfigMapLookup = Callable[[str], ConfigMap | None]
 _SOURCES: Final[FieldPath] = ("spec", "promptTemplate", "dataSources")
 _SYNTAX_HINT: Final = "fix the template, or remove `promptTemplate` if the prompt is plain text"
 _VALUES_HINT: Final = (
-    "use `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description` and `.ToolNames`, and include keys "
-    "of `spec.promptTemplate.dataSources`"
+    "use `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description` or `.ToolNames`; `include` accepts "
+    "only keys from `spec.promptTemplate.dataSources`"
 )
 
 

@@ -344,8 +344,8 @@ def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str,
     warning = model.document.diagnostic(
         Reason.CREDENTIAL_KEYS_UNKNOWN,
         ("spec", "apiKeySecret"),
-        f"Secret `{model.spec['apiKeySecret']}` {problem}, so `{_BEARER}` is assumed",
-        hint="commit a Secret, ExternalSecret or SealedSecret manifest that lists its key names",
+        f"Secret `{model.spec['apiKeySecret']}` {problem}, so the key `{_BEARER}` is assumed",
+        hint="commit a Secret, ExternalSecret or SealedSecret manifest that lists the Secret's keys",
         severity=Severity.WARNING,
     )
     return (_BEARER,), [warning]

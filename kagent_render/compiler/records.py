@@ -100,7 +100,7 @@ class _RecordLoader:
         if record.default:
             raise RecordInvalidError(("spec", "default"), message, "remove `default`")
         if not record.images:
-            raise RecordInvalidError(("spec", "images"), message, "list the digests of your images")
+            raise RecordInvalidError(("spec", "images"), message, "list your image digests in `spec.images`")
         for image in sorted(record.images):
             other = self._images.setdefault((record.adapter, image), record)
             if other is not record:

@@ -25,20 +25,20 @@ _TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: 
 _ALL_TOOLS = "*"
 
 _USE_CONTROLLER = "run the agent with kagent's controller and the target `kagent/v1`"
-_USE_OTHER_HARNESS = "attach the template to another Harness"
+_USE_OTHER_HARNESS = "use a Harness that supports this feature"
 _ISOLATE = "{isolation_hint}"
 _HINTS: Mapping[str, str] = {
     "nativeAgentTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
     "maxNativeAgentDepth": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
     "dedicatedAgentTools": f"{{sharing_hint}}, or {_USE_OTHER_HARNESS}",
     "mcpInjection": _USE_OTHER_HARNESS,
-    "inputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
-    "outputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
+    "inputModalities": "if the runtime supports this modality, add it to the capability record",
+    "outputModalities": "if the runtime supports this modality, add it to the capability record",
     "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
     "childSkills": f"remove the skill, {_ISOLATE}, or {_USE_OTHER_HARNESS}",
-    "childTools": f"select the same tools in parent and child, or {_ISOLATE}",
+    "childTools": f"give the sub-agent the same tools as its parent, or {_ISOLATE}",
     "privateDedicatedTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
-    "childModels": f"choose the parent's ModelConfig, or {_ISOLATE}",
+    "childModels": f"give the sub-agent its parent's ModelConfig, or {_ISOLATE}",
     "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
     "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
     "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
@@ -237,7 +237,7 @@ def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Dia
         origin.field,
         f"this field requires {_format_requirements(needs)}, which is untested on {record.runtime}"
         f" (capability record `{record.name}`)",
-        hint="test it with your image and add the result to a capability record",
+        hint="test the feature with your runtime image, and add the result to a capability record",
         severity=Severity.WARNING,
         sensitive="defaultHeaders" in origin.field,
     )

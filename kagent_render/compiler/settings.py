@@ -66,7 +66,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
         yield _config_error(
             config,
             "target",
-            "rendering a Harness requires a target, which selects what runs the agents",
+            "RenderConfig has no `spec.target`, which is required to render a Harness",
             f"set `spec.target` to {format_choices(TARGETS)}",
         )
         return
@@ -91,7 +91,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
     for field in ("workerPoolNamespace", "resources", "previewGates"):
         if written.get(field) is not None and config.target != ateapi_v1.TARGET:
             message = f"`{field}` has no effect on the target `{config.target}`"
-            hint = f"remove it, or set `target: {ateapi_v1.TARGET}`"
+            hint = f"remove `{field}`, or set `target: {ateapi_v1.TARGET}`"
             yield _config_error(config, f"substrate.{field}", message, hint)
 
 
@@ -184,5 +184,5 @@ def _missing_setting_error(harness: Harness, field: FieldPath, message: str, set
         Reason.INVALID_SPEC,
         ("spec", *field),
         f"{message}, and RenderConfig has no `spec.{setting}`",
-        hint=f"set it here, or set `spec.{setting}` in `kagent-render.yaml`",
+        hint=f"set this field in the Harness, or set `spec.{setting}` in `kagent-render.yaml`",
     )

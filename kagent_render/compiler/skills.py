@@ -177,7 +177,7 @@ class _ArtifactPinner:
             Reason.ARTIFACT_NOT_READ,
             field,
             "the artifact is not available offline; using the digests from the lock",
-            "run `kagent-render verify` with network access to check them",
+            "run `kagent-render verify` with network access to check the digests",
             Severity.INFO,
         )
         return locked

@@ -60,7 +60,7 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
             tables[attribute][*scope, name] = _create(kind, name, referrer, inventory)
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
-        message = f"{error.message}; the lock records only the object's name"
+        message = f"{error.message}; the lock records only the object's name, not its contents"
         warnings.append(replace(error, message=message, severity=Severity.WARNING))
     return replace(inventory, **tables), warnings  # type: ignore[arg-type]
 

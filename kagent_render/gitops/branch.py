@@ -178,7 +178,7 @@ class LocalBranch:
         kind = self.git.run("cat-file", "-t", result.text, accept=None)
         if kind.status:
             raise BranchError(
-                f"the tip of `{self.name}` is not in this repository",
+                f"branch `{self.name}` points to a commit that is not in this repository",
                 f"run `git fetch origin {self.name}`",
             )
         if kind.text != "commit":
@@ -333,7 +333,7 @@ def find_remote(git: GitRunner, branch: str, requested: str) -> str:
     if remote.startswith("-") or (remote not in remotes and ":" not in remote and not remote.startswith("/")):
         raise BranchError(
             f"unknown remote `{remote}`",
-            "see `git remote`; if you meant a project directory, put it before `--push`",
+            "run `git remote` to list the remotes; if this is a project directory, put it before `--push`",
         )
     return remote
 

@@ -127,7 +127,7 @@ def _check_branch(branch: Reader, roots: Sequence[Root]) -> None:
         _check_not_blocked(branch, [f"{directory}/*"])
         if branch.exists(config := config_path(root.repo_path)):
             raise RenderError(
-                f"the branch contains `{printable(config)}`, so it is not an output branch",
+                f"the branch contains `{printable(config)}`, so it is a source branch, not an output branch",
                 "choose another branch; it will be created if it does not exist",
             )
 

@@ -26,8 +26,8 @@ from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
 _SEPARATOR: Final = b"---\n"
-_EMPTY_HINT: Final = "add a Harness and an Agent or matching AgentTemplate, or pass `--allow-empty`"
-_AGENTS_HINT: Final = "apply PlatformAgent output as a kustomize Component instead, or pass `--allow-empty`"
+_EMPTY_HINT: Final = "add an agent and the Harness that it runs on, or pass `--allow-empty`"
+_AGENTS_HINT: Final = "deploy AgentPlugins through the rendered kustomize Component, or pass `--allow-empty`"
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,7 +58,7 @@ def _validate_quantity(value: object) -> object:
 Quantity = Annotated[
     Any,
     AfterValidator(_validate_quantity),
-    CustomMessage("the value must be a quantity", hint="use a number with an optional unit, such as `1Mi`"),
+    CustomMessage("the value must be a Kubernetes quantity", hint="use a value such as `1` or `1Mi`"),
 ]
 
 

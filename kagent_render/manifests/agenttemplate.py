@@ -34,14 +34,14 @@ OciReference = Annotated[
     NoUserinfoInImage,
     CustomMessage(
         "the OCI source must be pinned by digest",
-        hint="run `kagent-render upgrade` to add the digest of the tag",
+        hint="run `kagent-render upgrade` to look up the tag's digest and add it",
         reason=Reason.SOURCE_NOT_IMMUTABLE,
     ),
 ]
 _HTTP_URL: Final = (
     Field(max_length=MAX_URL_LENGTH, pattern=r"^https?://[^[:space:]]+$"),
     dataclasses.replace(
-        NoUserinfo, hint="use `https://HOST/PATH` and configure Git or AWS credentials instead"
+        NoUserinfo, hint="use `https://HOST/PATH`, and put the credentials in your Git or AWS configuration"
     ),
     CustomMessage(
         "the value must be an `http://` or `https://` URL without whitespace",

@@ -217,14 +217,14 @@ def check_readable(document: Document) -> list[Diagnostic]:
 def check_variables(document: Document) -> list[Diagnostic]:
     """Report the Flux variables in an object whose values are unknown."""
     unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
-    hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
+    hint = "set the variable in `postBuild.substitute` or a ConfigMap in Git, or escape `${` as `$${`"
     return [document.diagnostic(Reason.VARIABLE_UNRESOLVED, at, text, hint=hint) for at, text in unresolved]
 
 
 def _check_secret_names(document: Document) -> list[Diagnostic]:
     """Report references to kustomize-generated Secrets whose hash suffix may differ at deployment."""
     fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
-    message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
+    message = "this generated Secret's name ends in a hash of its files, so the deployed name may differ"
     hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"
     return [document.diagnostic(Reason.BUILD_UNSUPPORTED, at, message, hint=hint) for at in fields]
 
@@ -234,7 +234,7 @@ def _check_not_encrypted(document: Document) -> list[Diagnostic]:
     for key, value in document.value.items():
         if key != "sops" and any(map(_SOPS_VALUE.fullmatch, walk_strings(value))):
             message = f"{document.ref.kind} `{document.ref.name}` is encrypted with SOPS"
-            hint = "commit it decrypted, because it is copied to the output; keep credentials in Secrets"
+            hint = "commit it decrypted, or the agent would get ciphertext; keep credentials in Secrets"
             return [document.diagnostic(Reason.SOURCE_ENCRYPTED, (key,), message, hint=hint, sensitive=True)]
     return []
 
@@ -244,7 +244,7 @@ def _foreign_agent_warning(document: Document) -> Diagnostic:
     return document.diagnostic(
         Reason.AGENT_NOT_COMPILED,
         ("kind",),
-        f"{ref.kind} `{ref.name}` of `{ref.api_version}` is not compiled, locked or reviewed",
+        f"{ref.kind} `{ref.name}` is not compiled, locked or reviewed, because it uses `{ref.api_version}`",
         hint="use the target `kagent/v0`, run `kagent-render migrate`, or exclude the file in `spec.sources`",
         severity=Severity.WARNING,
     )
@@ -266,7 +266,7 @@ def _unsupported_version_error(document: Document, supported: list[str]) -> Diag
     return document.diagnostic(
         Reason.UNSUPPORTED_VERSION,
         ("apiVersion",),
-        f"this version of `{document.ref.kind}` is not supported",
+        f"this `apiVersion` of `{document.ref.kind}` is not supported",
         hint=f"set `apiVersion` to {choices}",
     )
 

@@ -80,14 +80,14 @@ def report_missing(
         hint = f"to record it, run in the project directory: mkdir -p {EXTERNAL_DIRECTORY} && {get} > {file}"
     elif referrer.entrypoint and not similar:
         hint = (
-            f"add the object to `{referrer.entrypoint}` or, if something else installs it, record it in"
+            f"add the object to `{referrer.entrypoint}` or, if something else installs it, save a copy in"
             f" `{EXTERNAL_DIRECTORY}/`; if kustomize adds a prefix, suffix or hash to the object's name,"
             " write the final name here"
         )
     elif similar:
         hint = f"did you mean `{similar}`?"
     else:
-        hint = f"commit its manifest or, if something else installs it, record it in `{EXTERNAL_DIRECTORY}/`"
+        hint = f"commit its manifest or, if something else installs it, copy it to `{EXTERNAL_DIRECTORY}/`"
     return referrer.diagnostic(reason, field, message, hint=hint)
 
 

@@ -53,7 +53,7 @@ PinnedImage = Annotated[
     NoUserinfoInImage,
     CustomMessage(
         "the image must be pinned by digest",
-        hint="run `kagent-render upgrade` to add the digest of the tag",
+        hint="run `kagent-render upgrade` to look up the tag's digest and add it",
     ),
 ]
 Location = Annotated[
@@ -72,7 +72,7 @@ Operator = Annotated[
     StringCheck(
         "`operator` must be `In`, `NotIn`, `Exists` or `DoesNotExist`",
         is_valid=lambda text: text in _OPERATORS,
-        hint="use one of these operators; they are case-sensitive",
+        hint="check the operator's spelling, which is case-sensitive",
         schema={"enum": [*_OPERATORS]},
     ),
 ]
@@ -114,7 +114,7 @@ class AdmissionRequirement(StrictModel):
             is_valid=lambda block: block.get("operator") not in ("In", "NotIn") or bool(block.get("values")),
             reads=("operator", "values"),
             field=("values",),
-            hint="list the accepted values",
+            hint="list at least one label value in `values`",
         ),
         CrossFieldRule(
             "`values` must be empty for the operators `Exists` and `DoesNotExist`",

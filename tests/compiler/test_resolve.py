@@ -76,7 +76,7 @@ MISSING = [
     pytest.param(
         [template("lead")],
         [("ModelConfigNotFound", "spec.modelConfig.name")],
-        "commit its manifest or, if something else installs it, record it in `.kagent/external/`",
+        "commit its manifest or, if something else installs it, copy it to `.kagent/external/`",
         id="no model",
     ),
     pytest.param(
@@ -174,5 +174,5 @@ def test_ignores_other_namespaces() -> None:
     assert reasons_and_fields(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
     assert (
         found.diagnostics[0].hint
-        == "commit its manifest or, if something else installs it, record it in `.kagent/external/`"
+        == "commit its manifest or, if something else installs it, copy it to `.kagent/external/`"
     )

@@ -418,8 +418,8 @@ def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) 
 
 def _report_unmergeable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
     message = (
-        f"the pod cannot merge the mappings or lists inside {format_paths(paths)}: if the profile defines"
-        " the same list, the merge fails and no plugin in that profile is enabled"
+        f"the pod cannot merge the mappings or lists inside {format_paths(paths)}: if the Hermes profile has"
+        " a list under the same key, the merge fails and no plugin in that profile is enabled"
     )
     hint = "use only strings, numbers or booleans as list items"
     position = config_position(plugin, *paths)
@@ -429,9 +429,9 @@ def _report_unmergeable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diag
 def _report_unreadable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
     message = (
         f"the operator writes the `=` or `<<` in {format_paths(paths)} without quotes,"
-        " so the pod cannot parse the file and ignores all of it"
+        " so the pod cannot parse the generated config file and ignores all of it"
     )
-    hint = "use a different string"
+    hint = "use a string other than `=` or `<<`"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, position, _WARNING)
 

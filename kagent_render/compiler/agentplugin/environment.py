@@ -180,7 +180,7 @@ def _report_reserved(entry: PluginVariable) -> Diagnostic:
     return _env_diagnostic(
         entry,
         Reason.RESERVED_ENV_NAME,
-        f"`{entry.name}` is reserved by the operator; setting it twice makes the workload invalid",
+        f"`{entry.name}` is reserved by the operator; a plugin that sets it makes the workload invalid",
         hint="remove the variable from the plugin; the rendered output already omits it",
     )
 
@@ -198,7 +198,7 @@ def _report_override(entry: PluginVariable) -> Diagnostic:
         entry,
         Reason.ENV_OVERRIDES_OPERATOR,
         f"`{entry.name}` overrides a variable that the operator sets",
-        hint="remove the variable unless it should apply to the whole agent",
+        hint="remove the variable unless the whole agent, not only this plugin, should use this value",
         severity=Severity.INFO,
     )
 

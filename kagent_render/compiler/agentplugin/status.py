@@ -331,7 +331,7 @@ def _report_invalid_name(plugin: AgentPlugin) -> Diagnostic:
 def _report_duplicate_name(plugin: AgentPlugin, other: str, *, rendered: bool) -> Diagnostic:
     built_in = find_built_in(plugin.name)
     owner = f"the built-in plugin `{built_in}`" if built_in else f"plugin `{other}`"
-    suffix = "; it is still rendered" if rendered else ""
+    suffix = "; the plugin is still rendered" if rendered else ""
     return plugin.document.diagnostic(
         Reason.DUPLICATE_PLUGIN_NAME,
         _NAME_FIELD,

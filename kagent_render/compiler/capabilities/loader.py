@@ -187,7 +187,7 @@ def _require_transcript(transcript: str | None, capabilities: Mapping[str, Capab
     if transcript is None and any(entry.value not in (False, UNPROVEN) for entry in capabilities.values()):
         raise RecordInvalidError(
             ("spec", "transcript"),
-            "a record that lists a feature as supported must include the digest of its test output",
+            "a capability record that lists a supported feature must include the digest of its test output",
             "set `spec.transcript`, or mark untested capabilities as `unproven`",
         )
 
@@ -205,11 +205,11 @@ def _parse_capability(name: str, entry: _Entry) -> Capability:
     value = _parse_value(name, entry.value, (*path, "value"))
     if entry.others and not isinstance(value, tuple):
         raise RecordInvalidError(
-            (*path, "others"), "`others` requires `value` to be a list", "remove `others`"
+            (*path, "others"), "`others` is allowed only if `value` is a list", "remove `others`"
         )
     evidence = entry.evidence or ""
     if not evidence.strip() and not (entry.evidence is None and value == UNPROVEN):
-        hint = "describe the test run, or use `{value: unproven}`"
+        hint = "describe your test in `evidence`, or use `{value: unproven}`"
         raise RecordInvalidError((*path, "evidence"), "`evidence` is missing or blank", hint)
     return Capability(value, evidence, others_unproven=entry.others is not None)
 

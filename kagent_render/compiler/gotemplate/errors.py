@@ -77,7 +77,7 @@ class Budget:
         """Count `steps` units of evaluation work. Raises EvaluationError if the template's limit is hit."""
         self.left -= steps
         if self.left < 0:
-            raise EvaluationError(f"the template takes more than {self.limits.steps} steps")
+            raise EvaluationError(f"the template takes more than {self.limits.steps} steps to render")
 
     def spend_bytes(self, size: int) -> None:
         """Count the work of processing `size` bytes toward the template's limit on evaluation steps."""

@@ -106,7 +106,7 @@ class Template:
         except EvaluationError as error:
             message = str(error)
         except UnicodeEncodeError:
-            message = "a value contains an unpaired surrogate"
+            message = "a template value contains invalid Unicode (an unpaired surrogate)"
         raise TemplateExecutionError(message, *line_and_column(self.text, execution.offset))
 
 
@@ -119,7 +119,7 @@ def parse_template(text: str) -> Template:
     try:
         text.encode()
     except UnicodeEncodeError as error:
-        message = "the template contains an unpaired surrogate"
+        message = "the template contains invalid Unicode (an unpaired surrogate)"
         raise TemplateSyntaxError(message, *line_and_column(text, error.start)) from None
     return Template(text, parse_definitions(text, _ROOT_TEMPLATE, _FUNCTIONS))
 
@@ -366,12 +366,12 @@ class Evaluator:
         if isinstance(word, Function):
             return self._call(dot, word, command.operands[1:], piped)
         if isinstance(word, Nil):
-            raise EvaluationError("`nil` is not a command")
+            raise EvaluationError("`nil` can be used only as an argument of a function")
         has_arguments = len(command.operands) > 1 or piped is not _MISSING
         if isinstance(word, Field | Chain | Variable) and word.names:
             return self._term(dot, word, has_arguments=has_arguments)
         if has_arguments:
-            raise EvaluationError("only a function takes arguments")
+            raise EvaluationError("arguments are passed to a value that is not a function")
         return self._operand(dot, word)
 
     def _operand(self, dot: Value, node: Operand) -> Step[Value]:

@@ -91,7 +91,7 @@ def slice_value(values: Sequence[Value]) -> Value:
     bounds = [_check_index(position, capacity) for position in indexes]
     first, end, limit = (bounds + [0, len(item), capacity][len(bounds) :])[:3]
     if not first <= end <= limit:
-        raise EvaluationError("the indexes of `slice` are not in order")
+        raise EvaluationError("the indexes of `slice` are not in ascending order")
     return item[first:end] if isinstance(item, bytes) else item.window(first, end, limit)
 
 
@@ -138,7 +138,7 @@ def is_less(values: Sequence[Value]) -> bool:
     left, right = (_unwrap_byte(value) for value in values)
     for value in values:
         if value is None or isinstance(value, Strings | Struct):
-            raise EvaluationError(f"{describe_type(value)} cannot be ordered")
+            raise EvaluationError(f"{describe_type(value)} cannot be used with `lt`, `le`, `gt` or `ge`")
     if _comparison_kind(left) is not _comparison_kind(right):
         raise _incomparable_error(values[0], values[1])
     if isinstance(left, bytes) and isinstance(right, bytes):
@@ -148,7 +148,7 @@ def is_less(values: Sequence[Value]) -> bool:
         or not isinstance(left, int | float)
         or not isinstance(right, int | float)
     ):
-        raise EvaluationError(f"{describe_type(values[0])} cannot be ordered")
+        raise EvaluationError(f"{describe_type(values[0])} cannot be used with `lt`, `le`, `gt` or `ge`")
     return left < right
 
 

@@ -130,7 +130,7 @@ class _ActionLexer:
         """Yield tokens up to and including `}}`. After `-}}`, also skip any following whitespace."""
         while not self._at_close():
             if self.pos >= len(self.text):
-                raise self._error("an action is not closed")
+                raise self._error("a `{{` is not closed with `}}`")
             yield self._next()
         if self.parens:
             raise self._error("a `(` is not closed")

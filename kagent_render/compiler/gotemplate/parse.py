@@ -415,7 +415,7 @@ class PipelineParser:
                 TokenKind.CLOSE,
                 TokenKind.RIGHT_PAREN,
             ):
-                self._stream.fail("a `range` can only declare variables", token)
+                self._stream.fail("expected a second variable after `,` in `range`", token)
         return tuple(names), False
 
     def _command(self) -> Step[Command]:
@@ -435,7 +435,7 @@ class PipelineParser:
                 self._stream.unexpected(token, "in a command")
             break
         if not operands:
-            self._stream.fail("a command is empty", first)
+            self._stream.fail("expected a value or a function call", first)
         return Command(tuple(operands), first.offset)
 
     def _operand(self) -> Step[Operand | None]:

@@ -77,7 +77,7 @@ def type_name(value: Value) -> bytes:
         EvaluationError: The value is the top-level `.` object. Its Go type name is private to kagent.
     """
     if isinstance(value, Struct):
-        raise EvaluationError("the Go type name of the template's data is not supported")
+        raise EvaluationError("printing the Go type name of the top-level `.` is not supported")
     return b"nil" if value is None else _TYPE_NAMES[type(value)]
 
 

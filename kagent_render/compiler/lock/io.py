@@ -429,12 +429,12 @@ def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
     spec = _PairSpec.decode(raw_spec, ("spec",))
     root = next((template.name for template in spec.templates if not template.path), None)
     if root is None:
-        raise LockSchemaError(("spec", "templates"), "has no entry for the top agent")
+        raise LockSchemaError(("spec", "templates"), "has no entry for the agent's own AgentTemplate")
     if spec.agent is not None:
         root = spec.agent.name
     _check_manifest_names(spec, raw_spec)
     if header.metadata.name != f"{root}-{spec.harness.name}":
-        raise LockSchemaError(("metadata", "name"), "does not match the names of the agent and its Harness")
+        raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")
     pair = PairRef(header.metadata.namespace, spec.harness.name, root)
     return Lock(pair=pair, schema=header.lock_schema, revision=header.spec.revision, **dict(spec))
 

@@ -281,7 +281,7 @@ def _check_entry(variable: EnvVar, limits: EnvLimits) -> Iterator[Diagnostic]:
     elif not is_dns_subdomain(value.name) or not _SECRET_KEY.fullmatch(value.key):
         message = f"`{variable.name}` references an invalid Secret name or key"
         yield _env_error(
-            _point_at_value(variable), Reason.CREDENTIAL_UNSUPPORTED, message, "correct the reference"
+            _point_at_value(variable), Reason.CREDENTIAL_UNSUPPORTED, message, "correct the name or key"
         )
 
 

@@ -172,7 +172,7 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
             yield skill.provenance.document.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,
                 skill.provenance.field,
-                f"{owner.title} has {which} `{skill.name}`{source} in the same sandbox",
+                f"{owner.title} shares this agent's sandbox, but has {which} `{skill.name}`{source}",
                 hint=f"use the same source in both AgentTemplates, or {skill.provenance.isolation_hint}",
             )
 
@@ -184,7 +184,7 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
             yield member.provenance.document.diagnostic(
                 Reason.FIELD_IGNORED,
                 member.provenance.field,
-                f"the output schema of {member.template.title} does not apply when it is a sub-agent",
+                f"the output schema of {member.template.title} is ignored, because it is a sub-agent here",
                 hint="describe the expected answer in the sub-agent's prompt",
                 severity=Severity.INFO,
             )

@@ -204,7 +204,7 @@ def _check_agent(agent: Agent, namespace: Namespace) -> Iterator[Diagnostic]:
         yield agent.document.diagnostic(
             Reason.NOT_ADMITTED,
             field,
-            f"{harness.title} uses `{harness.ref.api_version}`, so an Agent cannot run on it",
+            f"{harness.title} has `apiVersion: {harness.ref.api_version}`, which an Agent cannot use",
             hint=f"use a Harness with `apiVersion: {KAGENT_V1}`",
         )
     if isinstance(template, str) and not (

@@ -163,6 +163,6 @@ def _duplicate_name_error(
         Reason.DUPLICATE_BINDING_NAME,
         ("spec", "tools", tool, "agent", "name"),
         f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same sandbox "
-        "(names ignore case and treat `-` as `_`)",
+        "(their names are the same if case is ignored and `-` is read as `_`)",
         hint=hint,
     )

@@ -255,7 +255,7 @@ def _too_large_error(parent: AgentTemplate, tool: int, root: AgentTemplate) -> D
     return parent.document.diagnostic(
         Reason.TREE_TOO_LARGE,
         ("spec", "tools", tool, "agent"),
-        f"the tree of {root.title} has more than {MAX_NODES} agents"
+        f"{root.title} and its sub-agents add up to more than {MAX_NODES} agents"
         " (an agent that is bound twice counts twice)",
         hint=f"remove some direct or nested sub-agents of {root.title}",
     )

@@ -185,7 +185,7 @@ def _check_agent(agent: Document) -> Iterator[Diagnostic]:
     for field, expected in v0.check_shape(agent.value.get("spec"), v0.AGENT_SHAPE, ("spec",)):
         if expected:
             message = f"`{v0.format_pattern(agent.source_field(field))}` must be {expected}"
-            hint = "correct the manifest; the API server rejects it too"
+            hint = "correct the manifest; the Kubernetes API server would also reject it"
             yield agent.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)
 
 
@@ -208,7 +208,7 @@ def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
     image = ("spec", "byo", "deployment", "image")
     if "@" not in (get_field(agent.value, *image) or "@"):
         fields.append(image)
-    message = "this source is not pinned, so its content can change without a review"
+    message = "this image or Git source is not pinned, so its content can change without a review"
     hint = "use an image digest or a full Git commit"
     return (_warn(agent, Reason.SOURCE_NOT_IMMUTABLE, field, message, hint) for field in fields)
 
@@ -281,7 +281,7 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
         yield replace(
             missing,
-            message=f"{missing.message}; the lock records only the object's name",
+            message=f"{missing.message}; the lock records only the object's name, not its contents",
             severity=Severity.WARNING,
         )
 
@@ -322,7 +322,7 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
         is_syntax = isinstance(error, TemplateSyntaxError)
         reason = Reason.PROMPT_TEMPLATE_INVALID if is_syntax else Reason.PROMPT_RENDER_FAILED
         message = f"line {error.line} of the prompt template: {error.message}"
-        hint = "correct the template, or kagent will reject the agent; the lock has the unexpanded prompt"
+        hint = "correct the template; until then, kagent rejects the agent and the lock has the raw template"
         diagnostics.append(_warn(agent, reason, (*v0.DECLARATIVE, "systemMessage"), message, hint))
         return text, uses
     included = [it.rpartition("/") for it in result.included]

@@ -64,7 +64,7 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
                 tools += builder.bind_server(use)
             elif (namespace, use.name) in needs_approval:
                 builder.warn(
-                    use.referrer, use.field, f"the sub-agent `{use.name}`, whose tools need approval"
+                    use.referrer, use.field, f"the sub-agent `{use.name}`, because its tools need approval"
                 )
             elif child := runnable.get((namespace, use.name)):
                 tools.append(
@@ -89,7 +89,7 @@ class _Builder:
         """Warn that a feature of the agent works in the cluster but is left out of a local run."""
         message, hint = (
             f"this local run leaves out {what}",
-            "to try it, deploy the agent to a cluster with kagent",
+            "to try what is left out, deploy the agent to a cluster with kagent",
         )
         self.diagnostics.append(
             agent.diagnostic(

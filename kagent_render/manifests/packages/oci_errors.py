@@ -21,7 +21,7 @@ _SUMMARIES: Final = {
     Reason.ARTIFACT_UNSAFE: "cannot be used",
     Reason.ARTIFACT_TOO_LARGE: "cannot be used",
 }
-_PUBLISH_HINT: Final = "publish it again with a tool that writes OCI image manifests, and pin the new digest"
+_PUBLISH_HINT: Final = "republish the artifact as a standard OCI image, and pin the new digest"
 
 
 class OciError(RenderError):

@@ -20,7 +20,7 @@ _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _DEFAULT_TAG: Final = "latest"
 _MAX_NAME_LENGTH: Final = 255
-_HINT: Final = "write it as `registry/repository@sha256:` and 64 hex digits"
+_HINT: Final = "write the reference as `registry/repository@sha256:` followed by 64 hex digits"
 
 HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
 """Aliases for Docker Hub in references and configuration files."""

@@ -149,7 +149,7 @@ def _report_ignored_components(package: Package) -> Iterator[ContentFinding]:
         listed = ", ".join(f"`{sanitize_text(name)}`" for name in extensions[:5])
         yield ContentFinding(
             Reason.PLUGIN_MANIFEST_IGNORED,
-            f"client extension directories are ignored: {listed}",
+            f"the plugin's client-specific extension directories are ignored: {listed}",
             severity=Severity.INFO,
         )
 
@@ -217,7 +217,7 @@ def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Itera
         if problem:
             yield ContentFinding(
                 Reason.SKILL_INVALID,
-                f"unselected skill `{sanitize_text(name)}` is invalid: {problem}",
+                f"the plugin's skill `{sanitize_text(name)}`, which is not selected, is invalid: {problem}",
                 severity=Severity.INFO,
             )
 

@@ -38,7 +38,7 @@ PYTHON_FORMATS = (
     ('{{print "{}" "$x" "${x}"}}', "{}$x${x}"),
 )
 OUTPUT = "the template produces more than 10000 bytes"
-STEPS = "the template takes more than 20000 steps"
+STEPS = "the template takes more than 20000 steps to render"
 DEPTH = "template calls are nested more than 50 deep"
 BOMBS = (
     ("{{range 1000000000000}}{{end}}", STEPS),
