@@ -329,5 +329,5 @@ class Plan:
         if not self.writable:
             raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
         if self._is_preview:
-            raise RenderError("cannot write a preview", "use `Project.plan` instead")
+            raise RenderError("a preview is read-only and cannot be written", "use `Project.plan` instead")
         return write_root(self._report, progress)

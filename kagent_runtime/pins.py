@@ -18,8 +18,8 @@ def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
     """Return the reviewed tool definitions by name. Raise TurnError if kagent-apply did not upload them."""
     files = read_skill(directory, digest)
     if files is None:
-        hint = "send the message again, so that the server delivers a new copy"
-        raise TurnError("SKILL_INVALID", "the pinned tools are missing or do not match their digest", hint)
+        hint = "send the message again, so that kagent-apply uploads the definitions again"
+        raise TurnError("SKILL_INVALID", "the pinned tool definitions are missing or corrupt", hint)
     tools = map(json.loads, files["tools.jsonl"].splitlines())
     return {tool["name"]: {key: it for key, it in tool.items() if key != "readOnly"} for tool in tools}
 

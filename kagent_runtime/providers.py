@@ -22,10 +22,10 @@ _PROBLEMS: Final = {
     "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or use fewer tools"),
     "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
     "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
-    "MODEL_REPLY_FILTERED": ("refused or filtered its reply", "rephrase the message"),
+    "MODEL_REPLY_FILTERED": ("refused to answer, or its reply was filtered", "rephrase the message"),
     "MODEL_OUTPUT_LIMIT": (
         "ran out of output tokens, so its reply is cut off",
-        "ask it to continue, or raise the token limit in the ModelConfig",
+        "ask the agent to continue, or raise the token limit in the ModelConfig",
     ),
     "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
 }

@@ -132,7 +132,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         actor = await self._resolve(context)
         after = await _read_after(context)
         if after and after > len((await self._attach(message.task_id, context)).events):
-            await abort(context, "NOT_FOUND", "the actor has no record of the question being answered")
+            await abort(context, "NOT_FOUND", "the actor has no record of the request for this answer")
         # The asyncio task that runs the turn inherits this request's trace context.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))
@@ -145,7 +145,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         except OSError as error:
             await abort(context, "FAILED_PRECONDITION", f"cannot use the data directory: {error.strerror}")
         if log.position(message.message_id) is None:
-            await abort(context, "FAILED_PRECONDITION", "this task ID already belongs to another message")
+            await abort(context, "FAILED_PRECONDITION", "a task with this ID exists; use a new task ID")
         return log
 
     async def _attach(self, task_id: str, context: ServicerContext) -> EventLog:

@@ -132,7 +132,7 @@ class EventLog:
             raise TurnError(
                 "REPLY_TOO_LARGE",
                 "the tool calls are too large to show for approval",
-                "limit the output tokens in the ModelConfig",
+                "lower the output token limit in the ModelConfig",
             )
         self.append(event)
 
@@ -224,7 +224,7 @@ class _Run:
             raise TurnError(
                 "REPLY_TOO_LARGE",
                 f"the reply is larger than {MAX_REPLY_BYTES >> 20} MiB",
-                "limit the output tokens in the ModelConfig",
+                "lower the output token limit in the ModelConfig",
             )
         if text and not self._pending:
             asyncio.get_running_loop().call_later(_MERGE_SECONDS if self._has_artifact else 0, self._flush)

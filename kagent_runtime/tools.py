@@ -195,7 +195,7 @@ def _read_verified(config: SkillConfig, directory: Path) -> dict[str, bytes]:
         raise TurnError(
             "SKILL_INVALID",
             f"skill `{config.name}` is missing or does not match its pinned digest",
-            "send the message again, so that the server delivers a new copy",
+            "send the message again, so that kagent-apply uploads a new copy of the skill",
         )
     return files
 

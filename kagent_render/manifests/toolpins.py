@@ -196,7 +196,7 @@ def read_pins(reader: Reader) -> ToolPins:
     for path in listing.paths:
         if not (match := _PATH.fullmatch(path)):
             hint = f"move it to `{PIN_DIRECTORY}/NAMESPACE/SERVER.yaml`"
-            errors.append(_error(path, "the file is not named after an MCP server", hint))
+            errors.append(_error(path, "this tool pin file is not named after an MCP server", hint))
             continue
         try:
             pin = parse_pin(match[1], match[2], reader.read(path))
@@ -215,9 +215,9 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
         documents = read_yaml(data)
     except YAMLInvalidError as error:
         position = SourcePosition(pin.path, error.line, error.column)
-        return replace(_error(pin.path, f"the pin is not valid YAML: {error.message}"), source=position)
+        return replace(_error(pin.path, f"the tool pin is not valid YAML: {error.message}"), source=position)
     if len(documents) != 1 or not isinstance(documents[0].value, dict):
-        return _error(pin.path, f"expected exactly one {PIN_KIND}")
+        return _error(pin.path, f"the file must contain exactly one {PIN_KIND}")
     document = Document(pin.path, documents[0].value, documents[0].locator)
     try:
         spec = _PinFile.model_validate(document.value).spec
@@ -232,7 +232,7 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
             message = f"the tool `{tool.name}` is pinned twice"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "name"), message, hint=_REPAIR)
         if tool.marked_read_only and tool.is_annotated:
-            message = f"the server's own annotations already say whether `{tool.name}` is read-only"
+            message = f"`readOnly` cannot override the MCP server's annotations for `{tool.name}`"
             hint = "remove `readOnly`"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "readOnly"), message, hint=hint)
     return pin

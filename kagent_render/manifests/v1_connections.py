@@ -98,7 +98,7 @@ Audience = Annotated[
     StringCheck(
         "the audience `kagent-runtime` is reserved for calls to kagent's controller",
         is_valid=lambda name: name != "kagent-runtime",
-        hint="use the audience that the receiving server expects",
+        hint="use the token audience that the receiving server expects",
         schema={"not": {"const": "kagent-runtime"}},
     ),
 ]

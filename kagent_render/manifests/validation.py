@@ -448,7 +448,7 @@ def _describe_unknown_field(
         return _describe_cross_namespace(field)
     hint = unknown_field_hint(key, known)
     if is_key := key.lower() in ("apikey", "token") and "apiKeySecret" in known:
-        hint = "keys belong in a Secret; name it in `apiKeySecret`, and its key in `apiKeySecretKey`"
+        hint = "put the API key in a Secret, and refer to it with `apiKeySecret` and `apiKeySecretKey`"
     elif (renamed := key.replace("systemMessage", "systemPrompt")) in known:
         hint = f"rename it to `{renamed}`"
     return FieldProblem(field, Reason.UNKNOWN_FIELD, f"unknown field `{key}`", hint, is_key)

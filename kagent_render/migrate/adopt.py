@@ -279,7 +279,7 @@ def check_not_deployed(path: Path, names: Iterable[str]) -> None:
             ref, directory = candidate.deployer.document.ref, posixpath.dirname(candidate.plan.path)
             message = (
                 f"{ref.kind} `{ref.name}` in `{candidate.path}` applies every YAML file in"
-                f" `{directory or '.'}`, and would fail on the project's files"
+                f" `{directory or '.'}`, and would fail on the non-Kubernetes files that kagent-render adds"
             )
             hint = "give that directory a `kustomization.yaml` that lists its manifests"
             raise RenderError(

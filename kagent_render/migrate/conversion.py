@@ -280,10 +280,10 @@ class Conversion:
         losses = list(check_dependency(used))
         if used.ref.namespace != build.document.ref.namespace:
             message = (
-                f"widens access: `{used.ref.namespace}/{used.ref.name}` is copied into this namespace, "
-                "where its `allowedNamespaces` does not apply"
+                f"widens access: `{used.ref.namespace}/{used.ref.name}` is copied to the Agent's namespace, "
+                "and `allowedNamespaces` does not restrict who uses the copy"
             )
-            hint = "create the Secrets and ConfigMaps that the server uses in the Agent's namespace too"
+            hint = "copy the MCP server's Secrets and ConfigMaps into the Agent's namespace"
             losses.append(lossy(build.document, reference.field, message, hint))
         self.findings[source] += [(build, it) for it in losses]
         return spec

@@ -96,7 +96,7 @@ def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> 
                     line = text.count("\n", 0, document.start() + match.start()) + 1
                     yield Diagnostic(
                         Reason.MIGRATION_INCOMPLETE,
-                        f"`{path}` refers to {what}, and will not apply to the converted objects",
+                        f"`{path}` refers to {what}, so it will not match the converted objects",
                         severity=Severity.WARNING,
                         hint="update the file; kagent 1.0 uses the API group `api.kagent.dev`, and agents"
                         " no longer have their own pods",
@@ -211,13 +211,13 @@ class UnbuiltUsers:
         label = f"{user.path} ({user.deployer.document.ref.name})" if user.deployer else directory
         file = min(self._finder.reach(user) & self._edited)
         hint = (
-            f"make it a project with `kagent-render init {shlex.quote(os.path.relpath(path.parent))}`, "
-            "or list it in `spec.entrypoints` if it is the same environment; "
+            f"to migrate that build, run `kagent-render init {shlex.quote(os.path.relpath(path.parent))}`, "
+            "or add it to `spec.entrypoints` if it is for this environment; "
             "to convert it by hand, exclude it in `spec.sources` or pass `--keep-going`"
         )
         return Diagnostic(
             Reason.MIGRATION_INCOMPLETE if is_excluded else Reason.MIGRATION_BLOCKED,
-            f"the migration changes `{file}` and may break `{label}`, which uses it but is not migrated",
+            f"the migration changes `{file}` and may break `{label}`, an unmigrated build that uses it",
             severity=Severity.WARNING if is_excluded else Severity.ERROR,
             hint="update its patches for kagent 1.0, and check what it builds" if is_excluded else hint,
             source=self._finder.position(user),

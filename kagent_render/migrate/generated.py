@@ -96,7 +96,7 @@ class Pinner:
         key = repr(get_field(agent.value, *field))
         if self._offline:
             hint = "kagent 1.0 needs a fixed version; remove `--offline`, or write the digest or commit here"
-            raise BlockedError(blocked(agent, field, "the current version cannot be looked up offline", hint))
+            raise BlockedError(blocked(agent, field, "cannot look up the version to pin while offline", hint))
         try:
             if key not in self._versions:
                 self._versions[key] = ask(self._resolver())

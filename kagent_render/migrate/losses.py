@@ -108,7 +108,7 @@ def _check_identity(agent: Document) -> Iterator[Diagnostic]:
             agent, ("metadata",), "it has no namespace", "set `spec.namespace` in `kagent-render.yaml`"
         )
     if is_external(agent):
-        message = "this Agent is only recorded in `.kagent/external/`, so its 1.0 version is not deployed"
+        message = "the converted Agent will not be deployed, because its file is in `.kagent/external/`"
         yield lossy(
             agent, ("kind",), message, "to keep the Agent, move the file to your manifests afterwards"
         )
@@ -121,12 +121,12 @@ def _check_type(agent: Document) -> Iterator[Diagnostic]:
         yield lossy(agent, ("spec", "byo"), message)
         if spec.get("declarative"):
             message = (
-                "kagent 0.x ignores `declarative` in a BYO Agent, but 1.0 would grant its model and tools"
+                "migrating would give this BYO Agent the model and tools in `declarative`, which 0.x ignores"
             )
             yield blocked(agent, DECLARATIVE, message, "remove `spec.declarative`")
         field = deployment_field(agent)
         if not get_field(agent.value, *field, "image"):
-            yield blocked(agent, field, "it has no `spec.byo.deployment.image`", _FIX)
+            yield blocked(agent, field, "`spec.byo.deployment.image` is missing", _FIX)
         elif not get_field(agent.value, *field, "cmd"):
             message = "kagent 1.0 requires a command for a BYO agent, even if its image has an entrypoint"
             hint = (
@@ -141,7 +141,7 @@ def _check_type(agent: Document) -> Iterator[Diagnostic]:
         yield blocked(agent, (*DECLARATIVE, "systemMessageFrom"), message, "move the prompt to a ConfigMap")
     elif not any(get_field(spec, "declarative", key) for key in ("systemMessage", "systemMessageFrom")):
         hint = "set that field, or remove this manifest if it only patches an Agent from a Helm chart"
-        yield blocked(agent, DECLARATIVE, "it has no `spec.declarative.systemMessage`", hint)
+        yield blocked(agent, DECLARATIVE, "`spec.declarative.systemMessage` is missing", hint)
 
 
 def _check_tools(agent: Document) -> Iterator[Diagnostic]:
@@ -152,10 +152,10 @@ def _check_tools(agent: Document) -> Iterator[Diagnostic]:
             yield blocked(agent, field, "a tool must name either an `agent` or an `mcpServer`", _FIX)
         elif not child:
             if server.get("requireApproval") and not server.get("toolNames"):
-                message = "every tool of this server will need approval, because `toolNames` is empty"
+                message = "`toolNames` is empty, so `requireApproval` will cover all of this server's tools"
                 yield lossy(agent, field, message, "list the tools in `toolNames` before you migrate")
         elif (kind := tool["agent"].get("kind")) not in (None, "", "Agent"):
-            message = f"it calls {kind} `{child}`, but only an Agent can become a sub-agent"
+            message = f"this tool calls {kind} `{child}`, but only an Agent can become a sub-agent"
             hint = f"make `{child}` an Agent and set `kind: Agent` here, or remove the tool"
             yield blocked(agent, (*field, "agent", "kind"), message, hint)
         elif tool["agent"].get("namespace") not in (None, "", agent.ref.namespace):
@@ -187,7 +187,7 @@ def _check_pod(agent: Document) -> Iterator[Diagnostic]:
                 agent, (*field, index), f"the variable `{variable.get('name')}` is dropped, because {why}"
             )
         elif re.search(r"\$\(\w+\)", variable.get("value") or ""):
-            message = f"Kubernetes no longer expands `$(...)` in the variable `{variable.get('name')}`"
+            message = f"kagent 1.0 will not expand `$(...)` in the variable `{variable.get('name')}`"
             yield lossy(agent, (*field, index), message, "replace `$(...)` with its value")
     field = ("spec", "sandbox", "network", "allowedDomains")
     if get_list(agent.value, *field):

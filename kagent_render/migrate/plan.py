@@ -40,7 +40,7 @@ from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, op
 from kagent_render.sources.edits import FileEdit
 
 _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
-_OVERLAY_HINT: Final = "remove this object's patch or transformer, migrate, then rewrite the patch for 1.0"
+_OVERLAY_HINT: Final = "remove the kustomize patch or transformer for this object, migrate, then redo it"
 
 _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
 """The specs of the deployed objects, by `Unit.key`. An object that is defined twice has two specs."""
@@ -216,7 +216,7 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
     }
     if missing := ", ".join(f"`spec.{name}`" for name, value in present.items() if not value):
         names = ", ".join(sorted({f"`{it.ref.name}`" for it in own}))
-        message = f"RenderConfig lacks the settings to create a Harness for {names}"
+        message = f"`kagent-render.yaml` lacks the settings needed to create a Harness for {names}"
         yield Finding(
             root, config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}")
         )
@@ -265,10 +265,10 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
             hint = "pass `--expand-charts` to replace the template with its converted output"
             found = blocked(document, (), "it comes from a Helm template", hint)
         elif source.file not in expandable:
-            message = "its Helm template is in a packaged chart, or also defines other objects"
+            message = "cannot replace a Helm template that is packaged or also defines other objects"
             found = blocked(document, (), message, "move the object into a template file of its own")
         elif names := ", ".join(disabled[source.file]):
-            message = f"expanding its Helm template would delete {names}, which the values do not enable"
+            message = f"`--expand-charts` would delete {names}, which the chart's values currently disable"
             hint = "enable those objects in the chart's values, or move them to a separate template"
             found = blocked(document, (), message, hint)
         else:
@@ -303,7 +303,7 @@ def _edit(
     for source, expected, operations in differences:
         unit, title = expected.build.unit, f"{expected.value['kind']} `{expected.name}`"
         effect = (
-            f"deploy a wrong `{operations[0]['path']}` in {title}" if operations else f"not deploy {title}"
+            f"set `{operations[0]['path']}` of {title} incorrectly" if operations else f"not deploy {title}"
         )
         message = f"after the conversion, `{unit.key[1] or '.'}` would {effect}"
         error = blocked(expected.build.document, ("kind",), message, _OVERLAY_HINT)

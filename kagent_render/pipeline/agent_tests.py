@@ -112,7 +112,7 @@ class AgentTests:
                 stale = case.error(case.field, f"{subject} {_STALE[case.state]}", _RERUN)
                 found.append(replace(stale, reason=Reason.TRANSCRIPT_STALE))
         for path in self.orphans:
-            message, source = "this transcript belongs to no test", SourcePosition(path, 1, 1)
+            message, source = "no test case matches this recorded transcript", SourcePosition(path, 1, 1)
             found.append(Diagnostic(Reason.TRANSCRIPT_STALE, message, hint=_RERUN, source=source))
         return (replace(it, severity=Severity.WARNING) for it in found)
 
@@ -167,7 +167,7 @@ class AgentTests:
             field, path = ("cases", index), f"{directory}/{file_name(spec.name)}.yaml"
             if other := self.cases.get(path):
                 message = (
-                    f"this case would share a transcript with `{other.spec.name}` in `{other.document.path}`"
+                    f"this case and `{other.spec.name}` in `{other.document.path}` map to one transcript file"
                 )
                 self.errors.append(_invalid(document, (*field, "name"), message, "rename one of them"))
                 continue
@@ -203,7 +203,7 @@ class AgentTests:
         if found:
             message, hint = (
                 f"`{name}` matches {len(found)} agents",
-                f"add the Harness, as in `{found[0].pair}`",
+                f"include the Harness in the name, as in `{found[0].pair}`",
             )
         self.errors.append(_invalid(document, ("name",), message, hint))
         return None

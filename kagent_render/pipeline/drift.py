@@ -220,7 +220,7 @@ class Drift:
         toggled = list(self._find_protection_changes(compiled)) if isinstance(compiled, CompiledPair) else []
         if toggled:
             setting = "spec.retention.protect"
-            message = f"the manifests of {self._describe(owner)} were rendered with a different `{setting}`"
+            message = f"`{setting}` has changed since {self._describe(owner)} was last rendered"
             yield self._config.document.diagnostic(
                 Reason.LOCK_STALE, tuple(setting.split(".")), message, hint=RENDER_HINT
             ).with_pair(agent.pair)

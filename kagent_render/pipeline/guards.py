@@ -214,10 +214,10 @@ def check_store_index(
     used = {source_key(source): source for template in templates for _, source in artifact_fields(template)}
     if used.keys() != vendored:
         missing = [format_source(source) for key, source in used.items() if key not in vendored]
-        problem = f"lacks {missing[0]}" if missing else "contains artifacts that no template uses"
+        problem = f"lacks {missing[0]}" if missing else "contains artifacts that no AgentTemplate uses"
         yield Diagnostic(
             Reason.STORE_DRIFT,
-            f"the vendored store {problem}",
+            f"`.kagent/artifacts` {problem}",
             severity=severity if missing else Severity.WARNING,
             hint="run `kagent-render vendor`, then `git add --force .kagent/artifacts`",
             source=SourcePosition(INDEX_PATH, 1, 1),

@@ -138,12 +138,12 @@ def check_objects(
     report = partial(root_template.diagnostic, field=("metadata", "name"))
     name = object_name(pair)
     if names[pair.namespace, name] > 1 or not NAME_PATTERN.fullmatch(name):
-        message = f"the name of the agent's PreparedRevision, `{name}`, is too long or not unique"
+        message = f"the Kubernetes name generated for this agent, `{name}`, is too long or not unique"
         yield report(Reason.NAME_INVALID, message=message, hint="rename the agent or its Harness")
     if (size := max(map(len, files.values()))) > _MAX_OBJECT_BYTES:
         yield report(
             Reason.REVISION_TOO_LARGE,
-            message=f"an object of this agent takes {size:,} bytes; the limit is {_MAX_OBJECT_BYTES:,}",
+            message=f"a file rendered for this agent has {size:,} bytes; the limit is {_MAX_OBJECT_BYTES:,}",
             hint="shorten the prompts, or run some of the sub-agents as separate agents",
         )
 

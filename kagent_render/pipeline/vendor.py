@@ -147,7 +147,7 @@ def _compare_store(
         if fetch and options.stdin is not None and index and not uses.known:
             # Such input usually means that the previous command in the shell pipeline failed.
             raise RenderError(
-                f"stdin references no artifacts; vendoring would delete everything in `{STORE_DIRECTORY}`",
+                f"stdin references no artifacts, so `vendor` would delete everything in `{STORE_DIRECTORY}`",
                 "check the command that produced the input, or delete the directory yourself",
             )
         if fetch:
@@ -406,16 +406,16 @@ def _report_stale_files(plan: _StorePlan, files: Reader) -> Iterator[Diagnostic]
         if found is None:
             yield _diagnostic(path, f"`{path}` is missing")
         elif wanted is None:
-            yield _diagnostic(path, f"`{path}` exists, but no artifacts are vendored")
+            yield _diagnostic(path, f"`{path}` is no longer needed, because no artifacts are vendored")
         else:
             line = find_first_differing_line(wanted, found)
             yield _diagnostic(path, f"`{path}` was edited by hand, starting at line {line}", line)
 
 
 def _report_unmanaged(plan: _StorePlan) -> Iterator[Diagnostic]:
-    message = f"this path in `{STORE_DIRECTORY}` is not managed by `vendor` and was left unchanged"
+    message = f"this path in `{STORE_DIRECTORY}` is not managed by `kagent-render vendor`, which ignores it"
     for name in plan.unmanaged:
-        warning = _diagnostic(f"{STORE_DIRECTORY}/{name}", message, hint="move it out of the vendored store")
+        warning = _diagnostic(f"{STORE_DIRECTORY}/{name}", message, hint="move it out of that directory")
         yield replace(warning, severity=Severity.WARNING)
 
 

@@ -32,9 +32,9 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 """Larger skill files are compared only by digest."""
 
 REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
-HIDDEN_TEXT_NOTE: Final = "adds invisible characters, which a model can read"
+HIDDEN_TEXT_NOTE: Final = "the new text has invisible characters, which a model can read"
 HIDDEN_CHANGE_NOTE: Final = "the change is in a redacted or truncated part of the value"
-UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so it may not contain the locked content"
+UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so its digest in the lock is unverified"
 CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files are not cached or vendored"
 
 # The topics that fully describe each manifest field. If a listed field changes but none of its topics do,

@@ -128,7 +128,7 @@ def find_changed_overlays(
     new = set() if after.config.locks_only else _list_overlays(head(), after)
     old = _list_overlays(base(), before) if new and before else set()
     existing = {(it.path, it.field) for it in old}
-    note = "this overlay changes an agent after it is compiled; make the change in the source manifest"
+    note = "this kustomization modifies rendered output; make the change in the agent's manifest instead"
     for path, field in sorted({(it.path, it.field) for it in new - old}):
         kind = ChangeKind.CHANGED if (path, field) in existing else ChangeKind.ADDED
         yield widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
@@ -162,7 +162,7 @@ def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRu
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     """Report directories of rendered output that have no source manifests. kagent-apply would serve them."""
     for root in head.branch_roots():
-        note = "this file makes kagent-apply serve unreviewed output; keep it only on an output branch"
+        note = "kagent-apply would serve this directory unreviewed; keep this file only on an output branch"
         change = widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 

@@ -53,7 +53,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
     for label in sorted(labels):
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
-        note = "confirm that your GitOps tool deploys the entry points that are now compiled"
+        note = "objects joined or left this entry point; check that spec.entrypoints matches what you deploy"
         yield _widening(label, kind if label in exists else ChangeKind.REMOVED, note)
     convert = after.root.checkout.to_repository
     for path in sorted(map(convert, _find_gaps(after.diagnostics) - _find_gaps(before.diagnostics))):
@@ -166,7 +166,7 @@ class UncompiledOverlays:
             if own.covers(candidate) or manifests.isdisjoint(self._finder.reach(candidate)):
                 continue
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
-                note = "this build changes agents but is in no project; list it in spec.entrypoints"
+                note = "this build changes agents, but no project compiles it; list it in spec.entrypoints"
                 yield _widening(candidate.path, self._classify(candidate.path), note)
 
     def has_changed(self, path: str) -> bool:
@@ -209,9 +209,7 @@ class UncompiledOverlays:
             if name in compiled or is_within(name, run.config.output) or not sources.matches(name):
                 continue
             if self._hides_agent(base, path) and path not in self._compiled.manifests:
-                note = (
-                    "this file may have an Agent that is not compiled; move it or exclude it in spec.sources"
-                )
+                note = "this file may define an unreviewed Agent; compile it or exclude it in spec.sources"
                 yield _widening(path, self._classify(path), note)
 
     def _hides_agent(self, base: Checkout, path: str) -> bool:

@@ -129,7 +129,7 @@ class UnverifiedEdits:
             ):
                 target = head.follow_link(path) or path
                 note = _DATA_NOTE.format(
-                    f"{path} is not read; if it is unrelated, exclude it in spec.sources"
+                    f"the review cannot read {path}; if no agent uses it, exclude it in spec.sources"
                 )
                 yield from ((it, note) for it in (path, target, *self._list(target)))
             elif reason is Reason.BUILD_UNSUPPORTED:

@@ -171,7 +171,7 @@ class Builder:
         if deployer and MARKER_PREFIX in plan.path:
             hint = "define the variable in `postBuild.substitute` of the parent Kustomization"
             raise BuildError(
-                deployer.report(("path",), "the path has a variable whose value is unknown", hint)
+                deployer.report(("path",), "`spec.path` uses a variable whose value is unknown", hint)
             )
         if deployer is None:
             return self._read_objects(candidate, None, result)
@@ -180,7 +180,7 @@ class Builder:
             lambda kind, name: self._find_variables(candidate, context, result.inputs, (kind, name)),
         )
         for name in variables.invalid_names:
-            message = f"Flux rejects the variable name `{sanitize_text(name)}`, and applies nothing"
+            message = f"the variable name `{sanitize_text(name)}` is invalid, so Flux applies nothing"
             hint = "use only letters, digits and `_` in `substitute` and in the objects of `substituteFrom`"
             raise BuildError(
                 build_diagnostic(Reason.BUILD_FAILED, self._finder.position(candidate), message, hint)
@@ -274,13 +274,13 @@ class Builder:
         for it in documents:
             title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
             for problem in read_markers(" ".join([it.ref.api_version, it.ref.kind, *it.value])):
-                message = f"an object in this build has an unknown kind, so it may be an agent: {problem}"
-                hint = "do not use variables in its `apiVersion`, `kind` or top-level keys"
+                message = f"cannot tell whether an object in this build is an agent, because {problem}"
+                hint = "do not use variables in an object's `apiVersion`, `kind` or top-level keys"
                 self._warn(Reason.VARIABLE_UNRESOLVED, position, message, hint, "kind")
             if not is_primary(it):
                 for problem in sorted(variables.undefined.intersection(read_markers(repr(it.value)))):
                     message = (
-                        f"Flux 1.9 applies nothing from this Kustomization, because in `{title}` {problem}"
+                        f"in `{title}`, {problem}, so Flux 1.9 will apply nothing from this Kustomization"
                     )
                     self._warn(
                         Reason.BUILD_FAILED, position, message, "define the variable, or escape `${` as `$${`"
@@ -292,9 +292,7 @@ class Builder:
             fallback = None if name in variables.values else next(iter(variables.optional), None)
             if source := variables.overridable.get(name, fallback):
                 message = f"{source} is not in the repository, and may override the variable `{name}`"
-                hint = (
-                    "record that object in `.kagent/external/`; for a Secret, only its key names are needed"
-                )
+                hint = "save its manifest in `.kagent/external/`; for a Secret, only the key names are needed"
                 self._warn(Reason.VARIABLE_UNRESOLVED, SourcePosition(path, 1, 1), message, hint)
 
     def _warn(
@@ -340,9 +338,10 @@ class Builder:
         for other_copy in best[1:] if self._may_have_variables(candidate.plan) else ():
             if other_copy.value.get("data") != best[0].value.get("data"):
                 message = (
-                    f"{wanted[0]} `{wanted[1]}` differs between `{best[0].path}` and `{other_copy.path}`"
+                    f"{wanted[0]} `{wanted[1]}` is defined differently in `{best[0].path}`"
+                    f" and `{other_copy.path}`"
                 )
-                hint = "list the kustomization that deploys this file and its variables in `spec.entrypoints`"
+                hint = "add the kustomization that deploys this file and the right copy to `spec.entrypoints`"
                 position = self._finder.position(candidate)
                 raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
         return best[0] if best else None, bool(deployed)

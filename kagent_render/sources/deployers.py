@@ -291,7 +291,7 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
     for field, names in known.items():
         for name, value in as_mapping(get_field(deployer.options, *field)).items():
             if value and name not in names:
-                message = f"the renderer ignores `{sanitize_text(name)}`, which may change the agents"
+                message = f"`{sanitize_text(name)}` may change the agents, but kagent-render ignores it"
                 hint = "make the change in a kustomization, or list another entry point in `spec.entrypoints`"
                 yield deployer.report((*field, name), message, hint)
 
@@ -327,7 +327,7 @@ def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan)
     """Warn about files that make Flux reject a whole directory when it has no kustomization."""
     for path in plan.scanned if deployer.kind == "flux" else ():
         if not all(it.ref.kind and it.ref.name for it in checkout.documents(path)):
-            message = f"this is not a Kubernetes object, so it breaks Flux's `{deployer.document.ref.name}`"
+            message = f"Flux Kustomization `{deployer.document.ref.name}` will fail on this non-manifest file"
             position = SourcePosition(checkout.to_project(path), 1, 1)
             hint = "move the file, or add a `kustomization.yaml` that lists the manifests"
             yield replace(

@@ -175,7 +175,7 @@ class Finder:
 
     def report_empty_path(self, candidate: Candidate) -> Diagnostic:
         """Create the error for a Flux or Argo CD object whose `path` has no manifests."""
-        message, hint = "there are no manifests at this path", "use a path from the top of the repository"
+        message, hint = "there are no manifests at this path", "make it relative to the repository root"
         return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
@@ -276,7 +276,7 @@ class Finder:
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
-                    "this ApplicationSet may deploy agents; the renderer ignores its namespace and patches",
+                    "this ApplicationSet may deploy agents with a namespace or patches that are not reviewed",
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )

@@ -104,7 +104,7 @@ class ChartBuild:
             raise _error(position, "the chart depends on itself or on too many charts", "remove a dependency")
         if not (documents := self.checkout.documents(path)):
             message = f"`{self.checkout.to_project(path)}` is missing or invalid"
-            raise _error(position, message, "name the directory of a chart in this repository")
+            raise _error(position, message, "use the path of a chart directory in this repository")
         return documents[0]
 
     def _copy(self, path: str, target: str) -> None:
@@ -134,9 +134,7 @@ class ChartBuild:
                 copy = f"{target}/charts/local-{local.replace('/', '-')}"
                 self._copy_chart(self._read_chart(local, position), copy, f"{name}/charts/{alias}")
             elif repository and not packaged:
-                message = (
-                    f"the chart `{sanitize_text(child)}` is not in the repository, and is not downloaded"
-                )
+                message = f"the chart depends on `{sanitize_text(child)}`, which is not in the Git repository"
                 hint = "run `helm dependency build`, and commit the `charts` directory"
                 raise _error(position, message, hint, Reason.BUILD_UNSUPPORTED)
         for relative, path in files.items():
@@ -182,7 +180,9 @@ def _require_same(first: list[Document], second: list[Document]) -> None:
         again = values.get(document.ref, {})
         differs = any(document.value.get(key) != again.get(key) for key in ("spec", "data"))
         if differs and (is_primary(document) or document.ref.name in used):
-            message = f"the template produces a different {document.ref.kind} each time"
+            message = (
+                f"this Helm template produces a different {document.ref.kind} on each install or upgrade"
+            )
             hint = "remove `.Release.IsInstall`, `.Release.IsUpgrade` and functions such as `now` from it"
             raise _error(SourcePosition(document.path, 1, 1), message, hint, Reason.BUILD_UNSUPPORTED)
 

@@ -232,7 +232,7 @@ class _Scanner:
         elif key in ("replacements", "vars"):
             self._scan_replacement(at, entry)
         elif key.startswith("helmchart"):
-            hint = "move it to a kustomization without agents, or list a local chart in `spec.entrypoints`"
+            hint = "move the chart to a kustomization without agents, or list it in `spec.entrypoints`"
             self._reject(at, "kagent-render cannot build a Helm chart inside a kustomization", hint)
         elif key not in (*_INERT_FIELDS, *_FIELDS_WITHOUT_PATHS):
             self._reject(
@@ -249,7 +249,7 @@ class _Scanner:
         if not isinstance(name, str):
             self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
         elif _REMOTE.match(name):
-            hint = "commit a copy (see `kustomize localize`), or move this to a kustomization without agents"
+            hint = "commit a copy (`kustomize localize`), or move the URL to a kustomization without agents"
             self._reject(at, "kagent-render does not download remote bases or files", hint)
         elif (path := resolve_path(self._directory, name)) is None:
             hint = "use a relative path to a file in the same Git repository"
@@ -323,7 +323,7 @@ class _Scanner:
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
         """Reject a kustomization used as a data file, because its raw text would replace the checked copy."""
         if is_kustomization(path):
-            self._reject(at, "a kustomization file cannot be used in this field", "rename the file")
+            self._reject(at, "a file used here must not be named like a kustomization", "rename the file")
 
     def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
         """Add the files that a patch, a generator or a built-in plugin reads."""
@@ -370,7 +370,7 @@ class _Scanner:
                 return []
             fields = {key for values in included.rewritten.values() for it in values for key in _keys(it)}
             if fields - set(_INERT_FIELDS):
-                message = "kagent-render cannot build a kustomization that modifies plugin configurations"
+                message = "kagent-render cannot load plugin configurations that a kustomization modifies"
                 self._reject(at, message, "list the configuration files directly")
             self._plan.include(replace(included, resources=set()))
             files = included.resources
@@ -548,7 +548,7 @@ def check_images(
             ):
                 message = f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`"
                 field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
-                hint = f"list a file with `images: [{field_spec}]` under `configurations`"
+                hint = f"put `images: [{field_spec}]` in a file, and list that file in `configurations`"
                 written = next(
                     (it.position(("images",)) for it in checkout.documents(path)), document.position(at)
                 )

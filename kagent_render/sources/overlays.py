@@ -251,6 +251,6 @@ def _overlay_error(kustomization: Document, field: str, item: Document) -> Diagn
     return Diagnostic(
         Reason.OVERLAY_UNSUPPORTED,
         f"`{field}` would change the rendered {item.ref.kind} `{item.ref.name}`, which must match its lock",
-        hint="deploy the output from a separate kustomization, or limit this entry to other objects",
+        hint="deploy the rendered files from their own kustomization, or make this entry skip them",
         source=kustomization.position((field,)),
     )

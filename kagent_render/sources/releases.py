@@ -93,7 +93,7 @@ def check_releases(
                 Reason.BUILD_UNSUPPORTED,
                 ("kind",),
                 f"this {release.document.ref.kind} installs the agents of the chart"
-                f" `{checkout.to_project(release.chart)}`, but no entry point builds it with the same values",
+                f" `{checkout.to_project(release.chart)}`, but no entry point uses the same Helm values",
                 hint="keep Helm values in files, and list the chart and those files in `spec.entrypoints`;"
                 " with Flux, start `valuesFiles` with the chart's `values.yaml`",
                 severity=Severity.WARNING,

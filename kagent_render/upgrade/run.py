@@ -126,7 +126,7 @@ def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: 
         if not updates:
             return
     raise RenderError(
-        f"a pin in `{updates[0].pin.document.path}` is shared by sources that need different versions",
+        f"a pin in `{updates[0].pin.document.path}` is shared by sources whose latest versions differ",
         "nothing was written; give each image or repository its own pin",
     )
 
@@ -166,7 +166,7 @@ class _UpdateFinder:
         if not result.failed and (unknown := sorted(self._names - self._known_names)):
             similar = suggest(unknown[0], sorted(self._known_names))
             usage = (
-                "name a skill, an image, or the object that contains one; select a directory with `--path`"
+                "pass the name of a skill, image or object with a pin; to select a directory, use `--path`"
             )
             raise RenderError(
                 f"no pin matches `{unknown[0]}`", f"did you mean `{similar}`?" if similar else usage
@@ -218,7 +218,7 @@ class _UpdateFinder:
             elif pin.occurrences or pin.is_in_lock:
                 yield Update(root, pin, current, latest)
             else:
-                message = "cannot find where this value is written; it may be assembled from variables"
+                message = "cannot find this pin's text in any file; it may be assembled from variables"
                 yield report(
                     Reason.PIN_NOT_UPGRADABLE, message=message, hint=f"set the pin to `{latest}` by hand"
                 )
@@ -289,10 +289,10 @@ def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | Non
 
 def _report_untracked(pin: Pin) -> Diagnostic:
     if pin.is_image:
-        message = "the image was skipped because it has no tag to follow"
+        message = "the image was skipped because it has no tag to check for updates"
         hint = "add the tag, as in `runtime:1.2@sha256:…`"
     else:
-        message = "the commit was skipped because it has no branch or tag to follow"
+        message = "the commit was skipped because it has no branch or tag to check for updates"
         hint = "name a branch or tag in a comment after the commit, such as `# main`"
         if any(it.path.endswith(".json") for it in pin.occurrences):
             hint = "JSON has no comments, so write the branch or tag in place of the commit"

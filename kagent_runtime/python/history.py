@@ -62,7 +62,7 @@ class History(BaseModel):
             return cls()
         except ValidationError:
             message = f"the history file {path.name} is corrupt"
-            raise TurnError("STORAGE_FAILED", message, "create a new instance") from None
+            raise TurnError("STORAGE_FAILED", message, "start a new conversation") from None
         partial = path.with_suffix(_PARTIAL_REPLY)
         if partial.exists() and isinstance(history.messages[-1], ModelRequest):
             history.add_response(ModelResponse([TextPart(partial.read_text("utf-8", "replace"))]))

@@ -84,7 +84,7 @@ async def _require_complete_stream(response: httpx2.Response) -> None:
             has_ended = has_ended or bool(_END_OF_STREAM.search(tail))
             yield chunk
         if not has_ended:
-            raise httpx2.RemoteProtocolError("its response broke off")
+            raise httpx2.RemoteProtocolError("its response was cut off")
 
     is_stream = response.is_success and "event-stream" in response.headers.get("content-type", "")
     if is_stream and response.url.path.endswith("/chat/completions"):

@@ -100,5 +100,5 @@ class ModelCaller:
             # llama.cpp answers like this if the prompt fills the whole window.
             raise exceptions.ModelHTTPError(413, self.model.model_name, "the prompt fills the context window")
         if response.finish_reason == "error" or (self.stream and response.finish_reason is None):
-            raise exceptions.ModelAPIError(self.model.model_name, "its response broke off")
+            raise exceptions.ModelAPIError(self.model.model_name, "its response was cut off")
         return response

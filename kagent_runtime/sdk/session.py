@@ -264,5 +264,5 @@ def _read_history(path: Path) -> History:
         return History()
     except (TypeError, ValueError):
         raise TurnError(
-            "STORAGE_FAILED", f"the history file {path.name} is corrupt", "create a new instance"
+            "STORAGE_FAILED", f"the history file {path.name} is corrupt", "start a new conversation"
         ) from None
