@@ -44,7 +44,7 @@ def check_providers(
             Reason.PROVIDER_UNSUPPORTED,
             chosen_by.field,
             f"ModelConfig `{model.name}` uses provider `{model.provider}`, which {program} does not support",
-            hint=f"use provider {format_choices(supported)}, or attach the template to another Harness",
+            hint=f"use provider {format_choices(supported)}, or use a Harness that supports this feature",
         )
 
 
