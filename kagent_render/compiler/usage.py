@@ -1,6 +1,6 @@
 """Find out which agents and artifacts are still needed, without compiling anything.
 
-Files for anything else may be deleted, so agents and artifacts in invalid manifests count where possible.
+Output that is not needed may be deleted. To be safe, what an invalid manifest names also counts as needed.
 """
 
 from __future__ import annotations

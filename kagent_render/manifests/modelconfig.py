@@ -114,7 +114,7 @@ MODEL_CONFIG_RULES: Final = (
         ),
         reads=("apiKeySecret", "apiKeyPassthrough"),
         field=("apiKeySecret",),
-        hint="set `apiKeySecret` to the Secret of the service account",
+        hint="set `apiKeySecret` to the Secret that holds the key for the token exchange",
     ),
     CrossFieldRule(
         "`openAI.tokenExchange` and `apiKeyPassthrough` are mutually exclusive",

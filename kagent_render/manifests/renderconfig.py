@@ -116,7 +116,7 @@ PinnedImage = Annotated[
     _require_pattern(
         r"^[^\s@]+@sha256:[0-9a-f]{64}$",
         "the image must be pinned by digest",
-        "run `kagent-render upgrade` to add the digest of the tag",
+        "run `kagent-render upgrade` to look up the tag's digest and add it",
     ),
 ]
 Cpu = Annotated[

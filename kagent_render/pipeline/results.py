@@ -57,7 +57,7 @@ class AgentResult:
 
     @property
     def pair(self) -> PairRef:
-        """The agent's namespace, Harness and template name. Not available for a PlatformAgent."""
+        """The agent's namespace, Harness and template name. Do not use it for a kube-agents PlatformAgent."""
         assert isinstance(self.owner, PairRef)
         return self.owner
 

@@ -26,7 +26,7 @@ FactsByKey = Mapping[tuple[str, str, str], Fact]
 TopicsByField = Mapping[str, Collection[Topic]]
 
 MAX_VALUE_CHARS: Final = 300
-"""Longer values are truncated for display."""
+"""The length at which the review truncates a changed value for display."""
 
 MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 """Larger skill files are compared only by digest."""

@@ -169,7 +169,7 @@ class Dependencies:
     def _find_disguised(self, base: Builder, head: Builder) -> Iterator[Change]:
         """Report builds in which a patch or variable may turn some other object into a kagent object."""
         known = [it.value for entry in base.entrypoints for it in entry.documents if is_primary(it)]
-        note = "a patch or variable may turn another object into a kagent object; use a plain manifest"
+        note = "a patch or Flux variable may change an object's kind to kagent's; write the kind literally"
         resources = {path for it in self._head.all_candidates for path in it.plan.resources}
         for entry in head.entrypoints:
             written = {

@@ -341,8 +341,8 @@ class LocalRevisions:
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
         """Return the revision for new instances of an agent, or the reason there is none.
 
-        If the echo agent or kagent-runtime will run in place of the top agent's container image, the
-        revision gets a `kagent.dev/runtime` label that says so.
+        The local backend runs a local program instead of the agent's container image. It labels the revision
+        `kagent.dev/runtime: local` if that program is kagent-runtime, or `echo` with `--echo`.
         """
         found = self.revisions.serving(agent)
         if isinstance(found, NotServed) or not (self.echo or self.driver.uses_runtime(found.members[0])):

@@ -86,7 +86,7 @@ class Member:
     Attributes:
         path: The sub-agent's path, such as `reviewer/critic`. Empty for the top agent.
         name: The agent's name, as `namespace/name` if its caller is in another namespace.
-        document: Its manifest. None if that is missing or invalid, or if it appears earlier in the tree.
+        document: Its manifest. None if the manifest is missing or invalid, or this agent was already listed.
         prompt: The system prompt after template expansion.
     """
 

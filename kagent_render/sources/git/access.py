@@ -167,7 +167,7 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
     if match is None:
         if re.fullmatch(r"\w+://[^/]*[^/@]|[^:/]*[^:/@]", base) and not rest.startswith("/"):
             raise GitFetchError(
-                "a Git `insteadOf` rule would rewrite this URL to a different host than the rule names",
+                "a Git `insteadOf` rule would append part of this URL to the new host name",
                 "end the rule's base URL with `/` in your Git configuration",
             )
         return base + rest, "", None
