@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 import time
 from collections.abc import Callable
@@ -92,9 +93,12 @@ def _index(source: Source, cache: Path) -> RevisionIndex:
 
 def _refresh(index: RevisionIndex, repository: Repository) -> float:
     """Return the seconds until a poll has found a change and every agent is served."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(20_000)  # as `kagent_apply.cli.main` does
     before, started = index.commit, time.perf_counter()
     index.refresh()
     seconds = time.perf_counter() - started
+    gc.set_threshold(*thresholds)
     served = [status for status in index.pairs() if status.serving == status.committed != ""]
     assert len(served) == repository.templates, index.problem()
     assert index.commit != before
