@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from kagent_apply.cli.conformance.model import scripted_model
 from tests.support import REPOSITORY
 
 _LOADED = """
@@ -30,3 +31,37 @@ def test_command_imports_only_required_libraries(arguments: list[str], loaded: l
     command = [sys.executable, "-c", _LOADED, *arguments]
     done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, check=True)
     assert done.stderr.splitlines()[-1].split() == ["LOADED", *loaded]
+
+
+_FIRST_REQUEST = """
+import asyncio, json, os, sys
+from pydantic_ai.direct import model_request_stream
+from pydantic_ai.messages import ModelRequest
+from kagent_runtime.config import CONFIG_VARIABLE, outline_config, parse_config
+from kagent_runtime.process import preload
+from kagent_runtime.python.models import create_model
+
+model = {"type": sys.argv[1], "model": "scripted", "base_url": sys.argv[2]}
+os.environ[CONFIG_VARIABLE] = json.dumps({"name": "agent", "engine": "python", "model": model})
+os.environ[f"{sys.argv[1].upper()}_API_KEY"] = "none"
+preload(outline_config(os.environ))
+before = set(sys.modules)
+
+async def ask():
+    client = create_model(parse_config(os.environ).model, stream=True)
+    async with model_request_stream(client, [ModelRequest.user_text_prompt("Hello")]) as events:
+        async for _ in events:
+            pass
+
+asyncio.run(ask())
+print(*sorted({name.partition(".")[0] for name in sys.modules.keys() - before} - sys.stdlib_module_names))
+"""
+
+
+@pytest.mark.parametrize("provider", ["openai", "anthropic"])
+def test_preloaded_runtime_imports_no_library_during_first_request(provider: str) -> None:
+    with scripted_model() as model:
+        command = [sys.executable, "-c", _FIRST_REQUEST, provider, model.url]
+        done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, check=True)
+    assert len(model.requests) == 1
+    assert done.stdout.split() == []

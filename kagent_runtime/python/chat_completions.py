@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from openai import omit
-from openai.types.chat.chat_completion_chunk import Choice
+from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice
 from pydantic_ai.messages import ModelResponseStreamEvent
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
+
+ChatCompletionChunk.model_rebuild()  # The SDK would otherwise build this schema during the first reply.
 
 
 @dataclass

@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final, cast
 
@@ -40,8 +41,13 @@ _UNSTREAMED_MAX_TOKENS: Final = 16_384
 
 
 def import_provider(config: ModelConfig) -> None:
-    """Import the model provider's SDK at startup, so that the slow import does not delay the first reply."""
-    import_module(f"pydantic_ai.models.{_PROVIDERS[config.type][0]}")
+    """Import the provider's SDK and the modules that it loads lazily, so that the first reply is fast."""
+    sdk = _PROVIDERS[config.type][0]
+    import_module(f"pydantic_ai.models.{sdk}")
+    chat = ("kagent_runtime.python.chat_completions", "openai.resources.chat.chat") if sdk == "openai" else ()
+    with suppress(ModuleNotFoundError):  # A later version of a library may rename its internal modules.
+        for name in ("anyio._backends._asyncio", "genai_prices.data", *chat):
+            import_module(name)
 
 
 def create_model(config: ModelConfig, *, stream: bool) -> Model:

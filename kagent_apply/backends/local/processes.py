@@ -45,7 +45,7 @@ _LOGGER: Final = logging.getLogger(__name__)
 GRACE_SECONDS: Final = 5.0
 """Time between SIGTERM and SIGKILL."""
 
-_PROBE_INTERVAL_SECONDS: Final = 0.03
+_PROBE_INTERVAL_SECONDS: Final = 0.01
 _PROBE_TIMEOUT_SECONDS: Final = 1.0
 _LIVENESS_SECONDS: Final = 5.0
 _MAX_UNANSWERED_PROBES: Final = 6

@@ -44,7 +44,6 @@ from typing import Any, Final, NoReturn
 MAX_LOG_BYTES: Final = 1 << 20
 """Size at which a log is rotated. One older file is kept."""
 
-
 RUN_VARIABLE: Final = "KAGENT_EMBEDDED_RUN"
 """An environment variable that marks an actor's process and its descendants with a common ID.
 
@@ -57,7 +56,6 @@ _STATUS: Final = 3
 """The file descriptor through which a forked child tells the supervisor that its command failed to start."""
 
 _PR_SET_PDEATHSIG: Final = 1
-
 _PR_SET_CHILD_SUBREAPER: Final = 36
 _REAP_POLL_SECONDS: Final = 0.005
 

@@ -6,6 +6,7 @@ import os
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -130,7 +131,10 @@ class AgentRunner:
             conversation = Conversation(
                 directory=Path(home, "state"), pair=self._pair, model=self._model, base_url=self._base_url
             )
-            with open_session(conversation, self._revision, self._secrets_file, endpoints) as session:
+            with (
+                open_session(conversation, self._revision, self._secrets_file, endpoints) as session,
+                ThreadPoolExecutor(1) as self._cleanup,
+            ):
                 yield session
 
     def run(self, session: Session, outcome: Outcome) -> None:
@@ -190,7 +194,7 @@ class AgentRunner:
             turns.append(client.get_turn(*instance, task.id))
             if turns[-1]["state"] != "COMPLETED":
                 break
-        client.delete(*instance)
+        self._cleanup.submit(client.delete, *instance)  # If this fails, the server stops the actors on exit.
         return turns
 
     def _attach_judge(self, evaluator: AnyEvaluator) -> AnyEvaluator:
