@@ -42,9 +42,11 @@ def turns(directory: Path, size: Size) -> Iterator[Result]:
             open_chat(server.address, "equipped") as equipped,
             open_chat(server.address, "long") as long,
         ):
-            whole = partial(_measure, partial(_tree_seconds, server.running.pid), "Hello", batch)
-            ratio = alternate(partial(whole, equipped), partial(whole, plain), size.rounds)
-            yield ratio_result(f"CPU of {batch} turns, unused MCP server", ratio, MCP_BUDGET, "without one")
+            # Batches are short, so that a change in the machine's speed affects both sides of a pair.
+            short = max(1, batch // 4)
+            whole = partial(_measure, partial(_tree_seconds, server.running.pid), "Hello", short)
+            ratio = alternate(partial(whole, equipped), partial(whole, plain), 4 * size.rounds)
+            yield ratio_result(f"CPU of {short} turns, unused MCP server", ratio, MCP_BUDGET, "without one")
 
             actors = partial(_measure, partial(_children_seconds, server.running.pid), "Status?")
             actors(batch // 2, long)
