@@ -49,6 +49,7 @@ def serving_mcp(
     where = path or PATHS[transport]
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each reply stalls for 40 ms
         listener.bind(("127.0.0.1", port))
         listener.listen()  # listen now, or another socket could still bind the port
         served = McpServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
