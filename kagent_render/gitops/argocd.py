@@ -23,7 +23,6 @@ PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 _NATIVE_TOOL_FILES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization", "Chart.yaml")
 """Files that make Argo CD build a directory with kustomize or Helm."""
 
-_MAX_PARAMETERS_CHARS: Final = 64 * 1024
 _MAX_TOOLTIP_ROOTS: Final = 20
 _VALUE_TYPES: Final = ("string", "array", "map")
 
@@ -100,8 +99,6 @@ def read_parameters(environment: Mapping[str, str]) -> PluginParameters:
 
 
 def _parse_json(text: str) -> list[Any]:
-    if len(text) > _MAX_PARAMETERS_CHARS:
-        raise RenderError(f"`{PARAMETERS_VARIABLE}` is longer than {_MAX_PARAMETERS_CHARS:,} characters")
     try:
         parsed = json.loads(text)
     except (ValueError, RecursionError):

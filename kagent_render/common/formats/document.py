@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Protocol
 
@@ -56,12 +56,14 @@ class Document:
     Attributes:
         value: The object as JSON-compatible data.
         prefix: The object's path within its YAML document, such as `("items", 0)` in a List.
+        sensitive_fields: The fields that may contain credentials. Diagnostics do not quote their lines.
     """
 
     path: str
     value: Mapping[str, Any]
     locator: Locator
     prefix: FieldPath = ()
+    sensitive_fields: tuple[FieldPath, ...] = ()
 
     @cached_property
     def ref(self) -> ObjectRef:
@@ -112,6 +114,7 @@ class Document:
         sensitive: bool = False,
     ) -> Diagnostic:
         """Create a diagnostic that points to `field`."""
+        source = self.position(field)
         return Diagnostic(
             reason,
             message,
@@ -119,50 +122,20 @@ class Document:
             hint=hint,
             object=self.ref,
             field=format_field(self.source_field(field)) or None,
-            source=self.position(field),
-            sensitive=sensitive,
+            source=source,
+            sensitive=sensitive or source.line in self._sensitive_lines,
         )
-
-
-@dataclass(frozen=True, eq=False)
-class SensitiveDocument(Document):
-    """A manifest that may contain credentials in the fields whose paths are listed in `literals`.
-
-    Its diagnostics do not show the source lines of those fields.
-    """
-
-    literals: tuple[FieldPath, ...] = ()
 
     @cached_property
     def _sensitive_lines(self) -> frozenset[int]:
-        return frozenset(self.position(field).line for field in self.literals)
-
-    def diagnostic(
-        self,
-        reason: Reason,
-        field: FieldPath,
-        message: str,
-        *,
-        hint: str | None = None,
-        severity: Severity = Severity.ERROR,
-        sensitive: bool = False,
-    ) -> Diagnostic:
-        """Create a diagnostic for `field`, without quoting its line if a credential may be on that line."""
-        hidden = sensitive or self.position(field).line in self._sensitive_lines
-        return super().diagnostic(reason, field, message, hint=hint, severity=severity, sensitive=hidden)
+        return frozenset(self.position(field).line for field in self.sensitive_fields)
 
 
-def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> SensitiveDocument:
-    """Return a copy of `document` whose diagnostics do not quote lines that may contain credentials.
-
-    `literals` has the paths of the fields to hide. A document that is already a SensitiveDocument is
-    returned unchanged, and keeps its original list of fields.
-    """
-    if isinstance(document, SensitiveDocument):
+def mark_sensitive(document: Document, fields: Sequence[FieldPath]) -> Document:
+    """Return `document` with these `sensitive_fields`, unless it already has some."""
+    if document.sensitive_fields or not fields:
         return document
-    return SensitiveDocument(
-        document.path, document.value, document.locator, document.prefix, tuple(literals)
-    )
+    return replace(document, sensitive_fields=tuple(fields))
 
 
 @dataclass(frozen=True, eq=False, kw_only=True)
