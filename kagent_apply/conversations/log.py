@@ -7,6 +7,7 @@ ones from the store, so a slow subscriber needs no queue and does not delay the 
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncGenerator, Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -100,6 +101,7 @@ class EventLog:
         self._pending: dict[Appender, None] = {}
         self._has_pending = asyncio.Event()
         self._writing = asyncio.Lock()
+        self._leasing = threading.Lock()
 
     def append(self, appender: Appender, event: StreamResponse) -> None:
         """Queue a task's event, for the next `commit_batch()` call to write to the store."""
@@ -159,8 +161,18 @@ class EventLog:
         Wait for any write of events to finish first. The lease query skips locked rows, so it would fail to
         renew the lease of a task whose events are being written.
         """
+
+        def write() -> Sequence[int]:
+            with self._leasing:
+                return () if self.closed else self.tasks.acquire(self.lease)
+
         async with self._writing:
-            return await asyncio.to_thread(self.tasks.acquire, self.lease)
+            return await asyncio.to_thread(write)
+
+    def release(self) -> None:
+        """Release this replica's task leases after `close`. This blocks, so call it in a thread."""
+        with self._leasing:  # The thread of a canceled `acquire` could otherwise take the leases back.
+            self.tasks.release(self.lease.holder)
 
     async def follow(self, task: StoredTask, after: int) -> AsyncGenerator[StreamResponse, None]:
         """Yield a task's stored events, skipping the first `after`, and wait for more until the task ends."""

@@ -64,7 +64,7 @@ class Scheduler:
         if readers:
             with suppress(StoreError, TimeoutError):  # The leases will expire instead.
                 async with asyncio.timeout(_RELEASE_SECONDS):
-                    await asyncio.to_thread(self._tasks.release, self._log.lease.holder)
+                    await asyncio.to_thread(self._log.release)
 
     def run(self, task: OpenTask) -> None:
         """Start a `TaskReader` for a task if none is running. This replica must hold the task's lease."""

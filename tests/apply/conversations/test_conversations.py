@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from operator import methodcaller
 from typing import Any
@@ -180,6 +181,25 @@ async def test_takeover_sends_a_message_that_was_not_dispatched(h: Harness) -> N
     await h.restart()
     h.substrate_ready.set()
     assert reply_text(await h.wait(task.id)) == "hello"
+
+
+@with_harness
+async def test_renewal_in_progress_does_not_take_back_released_leases(h: Harness) -> None:
+    acquire, phases = TaskStore.acquire, []
+
+    def slow(*arguments: Any) -> object:
+        phases.append("started")
+        time.sleep(0.2)
+        keys = acquire(*arguments)
+        phases.append("ended")
+        return keys
+
+    await h.begin("wait")
+    with patch.object(TaskStore, "acquire", slow):
+        await until(lambda: phases)
+        await h.gateway.close()
+        await until(lambda: phases[-1] == "ended")
+    await until(lambda: h.tasks.acquire(LeaseRequest("new", 600)))
 
 
 @with_harness
