@@ -77,7 +77,9 @@ def _collect_actor_templates() -> Iterator[None]:
         replace(output, source, target)
         if "/actortemplates/" in target:
             data = output.read(target, 1 << 20)
-            (directory / f"{hashlib.sha256(data).hexdigest()}.yaml").write_bytes(data)
+            partial = directory / f"{os.getpid()}.partial"  # Other workers read the YAML files meanwhile.
+            partial.write_bytes(data)
+            partial.replace(directory / f"{hashlib.sha256(data).hexdigest()}.yaml")
 
     with patch.object(DiskOutput, "replace", replace_and_keep):
         yield
