@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import random
 import sys
@@ -111,6 +112,7 @@ def gateway(address: str, repository: str, state: str) -> None:
     from kagent_apply.backends.substrate.driver import Route
 
     settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
+    gc.set_threshold(20_000)  # as in the `kagent-apply` command
     with patch.object(LocalDriver, "wake", lambda *_: (Route(address), False)), serve(settings) as server:
         print(server.address, flush=True)
         sys.stdin.read()

@@ -109,8 +109,11 @@ class EventLog:
         self._pending[appender] = None
         self._has_pending.set()
 
-    async def commit_batch(self) -> None:
-        """Wait for queued task events, store them in one transaction and pass them to streaming clients."""
+    async def commit_batch(self) -> int:
+        """Wait for queued task events, store them in one transaction and pass them to streaming clients.
+
+        Return the number of tasks in the batch.
+        """
         while not self._pending:
             self._has_pending.clear()
             await self._has_pending.wait()
@@ -134,6 +137,7 @@ class EventLog:
                     appender.committed += len(events)
                     del appender.queued[: len(events)]
                     appender.flushed.set()
+        return len(batch)
 
     async def finish(self, appender: Appender, event: StreamResponse, instance: Instance, path: str) -> None:
         """Store the event that ends or pauses a task, and pass it to streaming clients.
