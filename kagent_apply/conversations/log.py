@@ -191,6 +191,8 @@ class EventLog:
                 behind = feed.last - after
                 if 0 < behind <= len(feed.recent):
                     events = feed.recent[-behind:]
+                    if feed.subscribers == 1:  # Nobody else needs them, and each takes a few KB.
+                        feed.recent = ()
                 elif feed.error is not None:
                     raise feed.error()
                 elif behind > 0:

@@ -337,6 +337,20 @@ async def test_stalled_subscriber_delays_nobody_and_catches_up(h: Harness) -> No
 
 
 @with_harness
+async def test_delivered_events_leave_memory_and_can_still_be_replayed(h: Harness) -> None:
+    task = await h.begin("wait")
+    first = h.gateway.follow(h.instance, task, after=0)
+    assert [event_number(await anext(first)) for _ in range(2)] == [1, 2]
+    h.engine.turns["wait"].write("more")
+    assert event_number(await anext(first)) == 3
+    assert [len(feed.recent) for feed in h.gateway._log._feeds.values()] == [0]
+    late = h.gateway.follow(h.instance, task, after=0)
+    assert [event_number(await anext(late)) for _ in range(3)] == [1, 2, 3]
+    h.engine.gate.set()
+    assert await numbers(first) == await numbers(late) == [4]
+
+
+@with_harness
 async def test_only_idle_members_are_suspended(h: Harness) -> None:
     await h.begin("wait")
     await h.replica(idle_timeout=0.1)
