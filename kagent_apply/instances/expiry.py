@@ -36,13 +36,13 @@ class IdleDeleter:
             self._thread.join(timeout)
 
     def delete_idle(self, now: datetime) -> None:
-        """Delete idle instances. Look up one at a time, so that none is deleted based on a stale list."""
+        """Delete the instances that are idle at the time `now`."""
         store, since, after = self._operations.executor.store, now - timedelta(seconds=self._seconds), ""
         while not self._stopped.is_set() and (found := store.find_idle(since, after)):
             creator, name = found
             after = name.id
             with _FAILURES:
-                self._operations.delete(creator, name, _DELETE_SECONDS)
+                self._operations.delete(creator, name, _DELETE_SECONDS, idle_since=since)
                 _LOGGER.info(
                     "deleted idle instance", extra={"namespace": name.namespace, "instance": name.id}
                 )

@@ -132,9 +132,14 @@ class Operations:
         """Resume a SUSPENDED instance and wait until it is READY."""
         return self._change(Operation.RESUME, creator, name, timeout)
 
-    def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Delete an instance and its actors, and return the instance's record in the state DELETED."""
-        return self._change(Operation.DELETE, creator, name, timeout)
+    def delete(
+        self, creator: str, name: InstanceName, timeout: float, *, idle_since: datetime | None = None
+    ) -> Instance:
+        """Delete an instance and its actors, and return the instance's record in the state DELETED.
+
+        With `idle_since`, the deletion is refused if the instance has been used after that time.
+        """
+        return self._change(Operation.DELETE, creator, name, timeout, idle_since)
 
     def update(self, creator: str, name: InstanceName, timeout: float) -> Instance:
         """Move an instance and its sub-agents to the agent's current revision, and keep the conversation.
@@ -193,7 +198,12 @@ class Operations:
         return self._pool.submit(copy_context().run, work)
 
     def _change(
-        self, operation: ChangeOperation, creator: str, name: InstanceName, timeout: float
+        self,
+        operation: ChangeOperation,
+        creator: str,
+        name: InstanceName,
+        timeout: float,
+        idle_since: datetime | None = None,
     ) -> Instance:
         waiter = start_waiter(self.executor.clock, timeout)
         with convert_errors():
@@ -207,7 +217,7 @@ class Operations:
                 elif operation is Operation.UPDATE:
                     result = self._claim_update(instance, outcome.status, waiter)
                 else:
-                    result = self._claim(instance, outcome.status, waiter)
+                    result = self._claim(instance, outcome.status, waiter, idle_since)
                 if result is not None:
                     return result
 
@@ -228,14 +238,14 @@ class Operations:
             return await_operation(self.executor, instance, outcome.status, waiter)
         return instance if isinstance(outcome, AlreadyDone) else None
 
-    def _claim(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
+    def _claim(
+        self, instance: Instance, status: LifecycleStatus, waiter: Waiter, idle_since: datetime | None
+    ) -> Instance | None:
         now = self.executor.clock.utc_not_before(instance.updated_at)
-        after = replace(instance, status=status, updated_at=now)
-        run = self.executor.claim(
-            instance_name(instance),
-            lambda lease_request: self.executor.store.replace(instance, after, lease_request),
-        )
-        return await_claim(self.executor, instance_name(instance), run, waiter)
+        after, name = replace(instance, status=status, updated_at=now), instance_name(instance)
+        store = self.executor.store
+        run = self.executor.claim(name, lambda lease: store.replace(instance, after, lease, idle_since))
+        return await_claim(self.executor, name, run, waiter)
 
     def _claim_update(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
         revision, name = self.plan_update(instance), instance_name(instance)

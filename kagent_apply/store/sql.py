@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy import Connection, Executable, RowMapping, bindparam, delete, exists, func, insert, select
 
@@ -25,7 +25,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store import checkpoints, history, queries
 from kagent_apply.store.database import Database
-from kagent_apply.store.interface import LeaseRequest, StoreOpenError
+from kagent_apply.store.interface import LeaseRequest, StoreOpenError, TaskOpenError
 from kagent_apply.store.queries import SELECT_INSTANCE
 from kagent_apply.store.schema import (
     INSTANCE,
@@ -131,25 +131,36 @@ class SqlStore:
         )
 
     def replace(
-        self, before: Instance, after: Instance, lease_request: LeaseRequest | None
+        self,
+        before: Instance,
+        after: Instance,
+        lease: LeaseRequest | None,
+        idle_since: datetime | None = None,
     ) -> Instance | None:
-        """Replace `before` with `after` and set the lease, or release it if `lease_request` is None.
+        """Replace `before` with `after` and set the lease, or release it if `lease` is None.
 
         Returns the stored instance, or None if the stored version no longer matches `before`. If the new
         state is DELETED, this also removes the instance's shares, and its tasks and revision unless another
         instance or a checkpoint uses them. If this ends a CHECKPOINT operation, the checkpoint becomes READY,
-        or is discarded if snapshots are missing.
+        or is discarded if snapshots are missing. Any use of the instance after `idle_since` raises
+        TaskOpenError.
         """
+        change = queries.replace_instance
         if after.status.state is State.DELETED:
-            return self.database.write(
-                partial(_delete, before=before, after=after, lease_request=lease_request)
-            )
-        if before.status.operation is Operation.CHECKPOINT is not after.status.operation:
-            return self.database.write(
-                partial(_end_checkpoint, before=before, after=after, lease_request=lease_request)
-            )
-        statement = partial(queries.replace_instance, before=before, after=after, lease_request=lease_request)
-        return self.database.write_one(statement)
+            change = _delete
+        elif before.status.operation is Operation.CHECKPOINT is not after.status.operation:
+            change = _end_checkpoint
+
+        def write(connection: Connection) -> Instance | None:
+            if idle_since:
+                instance = select(INSTANCE.c.id).where(INSTANCE.c.id == before.id)
+                connection.execute(instance.with_for_update())  # No task can start while the row is locked.
+                if not connection.scalar(instance.where(_is_idle(idle_since))):
+                    raise TaskOpenError
+            return change(connection, before, after, lease)
+
+        is_one_statement = change is queries.replace_instance and not idle_since
+        return self.database.write_one(write) if is_one_statement else self.database.write(write)
 
     def switch_revision(
         self, before: Instance, after: Instance, revision: PreparedRevision, lease_request: LeaseRequest
@@ -271,14 +282,8 @@ class SqlStore:
         return {(read_agent(row), row["revision"]): row["total"] for row in rows}
 
     def find_idle(self, since: datetime, after: str = "") -> tuple[str, InstanceName] | None:
-        """Return the creator and name of the first idle instance whose ID is greater than `after`, if any.
-
-        An instance is idle if no task is running, and no operation or task has changed it after `since`.
-        """
-        is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
-        is_recent = TASK.c.status_micros > int(since.timestamp() * 1e6)
-        is_used = exists().where(TASK.c.instance == INSTANCE.c.id, is_running | is_recent)
-        query = select(INSTANCE).where(_LIVE, INSTANCE.c.id > after, INSTANCE.c.updated_at < since, ~is_used)
+        """Return the creator and name of the first idle instance whose ID is greater than `after`, if any."""
+        query = select(INSTANCE).where(_LIVE, INSTANCE.c.id > after, _is_idle(since))
         rows = self._read(query.order_by(INSTANCE.c.id).limit(1))
         return next(((row["creator"], InstanceName(row["namespace"], row["id"])) for row in rows), None)
 
@@ -295,6 +300,14 @@ class SqlStore:
 
     def _write(self, statement: Executable) -> int:
         return self.database.write_one(lambda connection: connection.execute(statement).rowcount)
+
+
+def _is_idle(since: datetime) -> Any:
+    """Return the SQL condition that an instance has no running task, and no task or change after `since`."""
+    is_running = TASK.c.ended_at.is_(None) & TASK.c.holder.is_not(None)
+    is_recent = TASK.c.status_micros > int(since.timestamp() * 1e6)
+    is_used = exists().where(TASK.c.instance == INSTANCE.c.id, is_running | is_recent)
+    return (INSTANCE.c.updated_at < since) & ~is_used
 
 
 def _reserve(
