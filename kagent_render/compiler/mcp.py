@@ -100,16 +100,14 @@ def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDE
     return f"{prefix}_{hashlib.sha256(text.encode()).hexdigest()[:16].upper()}"
 
 
-def format_headers(
-    resolved: ResolvedServer, variable_syntax: str, prefix: str = CREDENTIAL_PREFIX
-) -> dict[str, str]:
+def format_headers(resolved: ResolvedServer, variable_syntax: str) -> dict[str, str]:
     """Return a server's headers sorted by name, with Secrets written as variable references.
 
     `variable_syntax` is a format string that turns a variable name into the runtime's reference syntax.
     """
     namespace = resolved.server.namespace
     return {
-        name: variable_syntax.format(credential_name(namespace, value, prefix))
+        name: variable_syntax.format(credential_name(namespace, value, CREDENTIAL_PREFIX))
         if isinstance(value, SecretKeyRef)
         else value
         for name, value in sorted(resolved.headers, key=lambda header: header[0])

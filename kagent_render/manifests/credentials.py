@@ -16,6 +16,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.objects import as_list, as_mapping
 from kagent_render.manifests.providers import fields_in_category
 
 # Matches files that may define a Secret, but not files that only refer to one.
@@ -115,7 +116,7 @@ def check_credential_literals(document: Document, spec: Mapping[str, Any]) -> It
     for field, name, value in _find_literals(document.ref.kind, spec):
         if isinstance(name, str) and isinstance(value, str) and looks_like_credential(name, value):
             yield _build_warning(document, field, document.ref.kind)
-    token = _as_mapping(spec.get("azureOpenAI")).get("azureAdToken")
+    token = as_mapping(spec.get("azureOpenAI")).get("azureAdToken")
     if isinstance(token, str) and token and document.ref.kind == "ModelConfig":
         yield _build_warning(document, ("spec", "azureOpenAI", "azureAdToken"), "ModelConfig")
 
@@ -138,30 +139,30 @@ def _find_literals(kind: str, spec: Mapping[str, Any]) -> Iterator[tuple[FieldPa
     if kind == "Harness":
         yield from _find_named_values(spec, "env")
         for key in ("command", "args"):
-            yield from _find_arguments(("spec", "workload", key), _as_mapping(spec.get("workload")).get(key))
+            yield from _find_arguments(("spec", "workload", key), as_mapping(spec.get("workload")).get(key))
     elif kind == "EgressPolicy":
-        for index, destination in enumerate(_as_list(spec.get("destinations"))):
-            prefix = _as_mapping(_as_mapping(destination).get("authentication")).get("prefix")
+        for index, destination in enumerate(as_list(spec.get("destinations"))):
+            prefix = as_mapping(as_mapping(destination).get("authentication")).get("prefix")
             yield ("spec", "destinations", index, "authentication", "prefix"), _SUSPICIOUS_NAME, prefix
     elif kind == "RemoteMCPServer":
         yield from _find_named_values(spec, "headersFrom")
         yield from _find_query_parameters(("spec", "url"), spec.get("url"))
     elif kind == "ModelConfig":
-        for name, value in _as_mapping(spec.get("defaultHeaders")).items():
+        for name, value in as_mapping(spec.get("defaultHeaders")).items():
             yield ("spec", "defaultHeaders", name), name, value
         for block in spec:
             for field in _URL_FIELDS:
-                yield from _find_query_parameters(("spec", block, field), _as_mapping(spec[block]).get(field))
+                yield from _find_query_parameters(("spec", block, field), as_mapping(spec[block]).get(field))
     elif kind == "AgentPlugin":
         yield from _find_named_values(spec, "env")
         yield from _find_credential_line(("spec", "config"), spec.get("config"))
     elif kind == "PlatformAgent":
-        yield from _find_named_values(_as_mapping(spec.get("deployment")), "env", ("spec", "deployment"))
+        yield from _find_named_values(as_mapping(spec.get("deployment")), "env", ("spec", "deployment"))
 
 
 def _find_arguments(field: FieldPath, arguments: object) -> Iterator[tuple[FieldPath, object, object]]:
     """Yield each value on a command line with its option, from `--option=value` or `--option value`."""
-    for index, (previous, argument) in enumerate(itertools.pairwise(["", *map(str, _as_list(arguments))])):
+    for index, (previous, argument) in enumerate(itertools.pairwise(["", *map(str, as_list(arguments))])):
         option, equals, value = argument.partition("=")
         is_option = equals and option.startswith("-")
         yield ((*field, index), option, value) if is_option else ((*field, index), previous, argument)
@@ -183,16 +184,8 @@ def _find_credential_line(field: FieldPath, text: object) -> Iterator[tuple[Fiel
 def _find_named_values(
     block: Mapping[str, Any], key: str, path: FieldPath = ("spec",)
 ) -> Iterator[tuple[FieldPath, object, object]]:
-    for index, entry in enumerate(_as_list(block.get(key))):
-        yield (*path, key, index, "value"), _as_mapping(entry).get("name"), _as_mapping(entry).get("value")
-
-
-def _as_mapping(value: object) -> Mapping[str, Any]:
-    return value if isinstance(value, dict) else {}
-
-
-def _as_list(value: object) -> list[Any]:
-    return value if isinstance(value, list) else []
+    for index, entry in enumerate(as_list(block.get(key))):
+        yield (*path, key, index, "value"), as_mapping(entry).get("name"), as_mapping(entry).get("value")
 
 
 _HINTS: Final = {

@@ -6,6 +6,7 @@ within limits. Archives, OCI layers, Git commits and cached content all share th
 
 from __future__ import annotations
 
+import posixpath
 import re
 import unicodedata
 from collections.abc import Callable, Iterator
@@ -261,7 +262,7 @@ class FileTree:
         while pending:
             path, real, ancestors = pending.pop()
             for name in self._children[real]:
-                child, resolved = _join_path(path, name), self._resolve(real, name)
+                child, resolved = posixpath.join(path, name), self._resolve(real, name)
                 node = self._nodes[resolved]
                 yield child, resolved, node
                 if isinstance(node, Directory):
@@ -273,7 +274,7 @@ class FileTree:
 
     def _resolve(self, directory: str, name: str) -> str:
         """Resolve all links in `directory/name`, like realpath(3)."""
-        link = _join_path(directory, name)
+        link = posixpath.join(directory, name)
         resolved, todo, steps = directory, [name], 0
         while todo:
             self._lookups += 1
@@ -283,7 +284,7 @@ class FileTree:
                     raise ArchiveError(Violation.LINK_ESCAPES, link)
                 resolved = resolved.rpartition("/")[0]
                 continue
-            node = self._nodes.get(_join_path(resolved, segment))
+            node = self._nodes.get(posixpath.join(resolved, segment))
             if isinstance(node, SymbolicLink):
                 steps += 1
                 if steps > MAX_LINK_DEPTH or self._lookups > _MAX_LOOKUPS:
@@ -292,9 +293,5 @@ class FileTree:
             elif node is None or (todo and not isinstance(node, Directory)):
                 raise ArchiveError(Violation.LINK_DANGLING, link)
             else:
-                resolved = _join_path(resolved, segment)
+                resolved = posixpath.join(resolved, segment)
         return resolved
-
-
-def _join_path(directory: str, name: str) -> str:
-    return f"{directory}/{name}" if directory else name

@@ -49,7 +49,7 @@ from kagent_render.compiler.lock.model import (
 )
 from kagent_render.compiler.targets.base import delivery_annotations, manifest_path
 from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS
-from kagent_render.manifests.paths import object_name
+from kagent_render.manifests.paths import NAME_PATTERN, object_name
 
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "PreparedRevision"
@@ -59,7 +59,6 @@ _REVISION_FIELDS: Final = (
 )
 _INFORMATIONAL_FIELDS: Final = frozenset({"labels", "description"})
 
-_OBJECT_NAME: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 # Multi-line strings are always indented, so a prompt cannot be mistaken for a conflict marker.
 _CONFLICT_MARKER: Final = re.compile(rb"\n(?:<{7}|\|{7}|={7}|>{7})")
 _RENDER_AGAIN: Final = "run `kagent-render render` to regenerate the lock"
@@ -214,7 +213,7 @@ def check_object_name(name: str, path: FieldPath) -> None:
 
     Names from a lock become file paths, so this check prevents path traversal.
     """
-    if not _OBJECT_NAME.fullmatch(name):
+    if not NAME_PATTERN.fullmatch(name):
         raise LockSchemaError(path, "must be a valid object name")
 
 

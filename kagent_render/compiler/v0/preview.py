@@ -128,7 +128,9 @@ class _Builder:
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
             self.model_configs[namespace, name] = model
         if not use.definitions:
-            self.warn(agent, use.field, f"ModelConfig `{name}`, and uses OpenAI's `{_CHART_MODEL['model']}`")
+            self.warn(
+                agent, use.field, f"ModelConfig `{name}`, and assumes OpenAI's `{_CHART_MODEL['model']}`"
+            )
         for field in (
             ("spec", "skills"),
             (*v0.DECLARATIVE, "memory"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -65,13 +65,7 @@ class GitRunner:
 
     repository: Path
 
-    def run(
-        self,
-        *arguments: str,
-        stdin: bytes = b"",
-        accept: Collection[int] | None = (0,),
-        environment: Mapping[str, str] | None = None,
-    ) -> GitResult:
+    def run(self, *arguments: str, stdin: bytes = b"", accept: Collection[int] | None = (0,)) -> GitResult:
         """Run a `git` command and capture its output.
 
         Raises:
@@ -85,7 +79,7 @@ class GitRunner:
                 input=stdin,
                 capture_output=True,
                 check=False,
-                env={**inherited, "LC_ALL": "C", **(environment or {})},
+                env={**inherited, "LC_ALL": "C"},
             )
         except FileNotFoundError:
             raise GitCommandError("`git` is not installed", hint="install Git") from None
