@@ -134,19 +134,20 @@ def list_instances(
     namespace = "" if all_namespaces else context.namespace
     selector = _parse_labels(labels)
     response = context.client.list_instances(
-        namespace, labels=selector, all_creators=all_creators, limit=limit
+        namespace, labels=selector, all_creators=all_creators, limit=0 if outdated else limit
     )
     notes = find_outdated(context.client, namespace, response.agent_instances)
+    truncated = bool(response.page.next_page_token)
     if outdated:
         kept = [it for it in response.agent_instances if it.id in notes]
-        response = type(response)(agent_instances=kept, page=response.page)
+        response, truncated = type(response)(agent_instances=kept[: limit or None]), 0 < limit < len(kept)
     instances, now = response.agent_instances, datetime.now(UTC)
     table = partial(
         format_instances, instances, now, creators=all_creators, namespaces=not namespace, notes=notes
     )
     context.print_response(response, table)
     empty_message = "no instances found" if all_creators else "you have no matching instances"
-    context.print_list_notes(instances, response.page.next_page_token, empty_message)
+    context.print_list_notes(instances, truncated, empty_message)
 
 
 def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:

@@ -40,14 +40,15 @@ def shorten_names(pairs: Sequence[str]) -> list[str]:
     return list(map(AgentNames(references).format, references))
 
 
-def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
+def resolve_agent(client: Client, namespace: str, name: str, *, verify: bool = False) -> list[str]:
     """Return the namespace, Harness and AgentTemplate that an agent name refers to.
 
     A short name such as `assistant` is looked up on the server. A full `namespace/harness/template` is parsed
-    without a lookup.
+    without a lookup, unless `verify` is set.
     """
-    if name.count("/") != 2:
-        pairs = client.list_revisions(namespace).pairs
+    is_full = name.count("/") == 2
+    if verify or not is_full:
+        pairs = client.list_revisions(name.partition("/")[0] if is_full else namespace).pairs
         if not pairs:
             raise ConfigError(
                 "the server has no agents that you may list",

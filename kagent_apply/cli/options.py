@@ -118,11 +118,11 @@ class ClientContext:
         text = format_text(self.screen) if is_text else serialize_response(response, self.output)
         click.echo(text, color=self.screen.color)
 
-    def print_list_notes(self, items: Sized, next_page: str, empty_message: str) -> None:
+    def print_list_notes(self, items: Sized, truncated: object, empty_message: str) -> None:
         """Report on stderr if a table is empty or a list was truncated."""
         if not items and self.output == "text":
             click.echo(empty_message, err=True)
-        if next_page:
+        if truncated:
             click.echo("more results are available; increase `--limit` to see them", err=True)
 
 

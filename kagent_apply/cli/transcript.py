@@ -69,7 +69,7 @@ def logs(instance_id: str, state: Path | None) -> None:
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
-            "check the ID, and pass the `--state` that `serve` uses; only the local backend keeps logs",
+            "check the ID and `--state`; only the local backend keeps logs, and not with `--echo`",
         )
     for path in sorted(paths, key=lambda path: path.stem):
         click.echo(f"==> {path} <==", err=True)
@@ -116,7 +116,7 @@ def _read_turns(directory: Path, instance_id: str) -> list[dict[str, Any]]:
             source.backup(target)
         with closing(open_store(f"sqlite:///{copy}")) as store:
             tasks = TaskStore(store.database)
-            stored, _ = tasks.page(instance_id, "", 2**31 - 1, inherited=True)
+            stored, _ = tasks.page(instance_id, 2**31 - 1, inherited=True)
             return [describe_turn(tasks, task) for task in reversed(stored)]
 
 

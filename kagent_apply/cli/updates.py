@@ -59,7 +59,7 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
     if agent:
-        wanted = tuple(resolve_agent(context.client, context.namespace, agent))
+        wanted = tuple(resolve_agent(context.client, context.namespace, agent, verify=True))
         listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
         outdated = find_outdated(context.client, wanted[0], (it for it in listed if _agent(it) == wanted))
         names = [(wanted[0], it) for it in outdated]

@@ -58,7 +58,7 @@ _MAX_PAGE_BYTES: Final = 3 << 20
 class Conversations:
     """Sends messages to instances, and reads and cancels their tasks. Use it from one event loop.
 
-    This class does not check permissions, so the calling code must. In each method, `path` names the
+    This class does not check permissions, so the calling code must. The parameter `path` names the
     sub-agent to talk to, such as `reviewer/critic`, and is empty for the top agent. Methods raise
     ConversationError for a rejected request and StoreError for a database failure.
     """
@@ -200,19 +200,17 @@ class Conversations:
         """Return the transcript of one of the top agent's tasks, including its tool calls."""
         return await asyncio.to_thread(lambda: describe_turn(self._tasks, self._find(instance, "", task_id)))
 
-    async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+    async def cancel(self, instance: Instance, task_id: str) -> Task:
         """Cancel an unfinished task and return it. Its state is COMPLETED if the agent finished first."""
-        stored = await asyncio.to_thread(self._find, instance, path, task_id)
+        stored = await asyncio.to_thread(self._find, instance, "", task_id)
         if stored.result is not None:
             raise errors.task_finished()
         await asyncio.to_thread(self._tasks.cancel, stored.key)
-        while (task := await self.wait(instance, task_id, path=path)).status.state not in TERMINAL_STATES:
+        while (task := await self.wait(instance, task_id)).status.state not in TERMINAL_STATES:
             await asyncio.sleep(self._limits.poll_interval)  # A replica must first lease a waiting task.
         return task
 
-    async def list_tasks(
-        self, instance: Instance, request: ListTasksRequest, *, path: str = ""
-    ) -> ListTasksResponse:
+    async def list_tasks(self, instance: Instance, request: ListTasksRequest) -> ListTasksResponse:
         """Return a page of tasks, newest first."""
         if not 0 <= request.page_size <= _MAX_PAGE_SIZE:
             raise _invalid("`page_size` is out of range", f"use a value from 1 to {_MAX_PAGE_SIZE}")
@@ -224,7 +222,7 @@ class Conversations:
             matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
         except ValueError:
             raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
-        return await asyncio.to_thread(self._list, instance, path, request, matching)
+        return await asyncio.to_thread(self._list, instance, request, matching)
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
         """Return an agent's A2A agent card (its name, description and skills) from its ActorTemplate."""
@@ -272,6 +270,7 @@ class Conversations:
                 self._scheduler.run(
                     OpenTask(instance, stored._replace(dispatched=False), [*events, new.data])
                 )
+                await self._log.catch_up(stored.key)
                 return event.task
             task = await self.get(instance, stored.id, path=path)
         if _was_sent(message, task):
@@ -299,15 +298,12 @@ class Conversations:
             task.metadata[LOST_KEY] = True
         return task
 
-    def _list(
-        self, instance: Instance, path: str, request: ListTasksRequest, matching: Status
-    ) -> ListTasksResponse:
+    def _list(self, instance: Instance, request: ListTasksRequest, matching: Status) -> ListTasksResponse:
         page = ListTasksResponse(page_size=request.page_size or _DEFAULT_PAGE_SIZE)
         if request.context_id not in {"", instance.id}:
             return page
         found, page.total_size = self._tasks.page(
             instance.id,
-            path,
             page.page_size + 1,
             before=request.page_token,
             matching=matching,

@@ -221,7 +221,7 @@ class EventLog:
             await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
 
     async def catch_up(self, key: int) -> None:
-        """After taking over a task, pass the events that its previous replica stored to waiting clients."""
+        """Pass the events that were stored without this log, as by another replica, to waiting clients."""
         if feed := self._feeds.get(key):
             await self._refresh({key: feed})
 

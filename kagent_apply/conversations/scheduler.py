@@ -62,10 +62,9 @@ class Scheduler:
         for job in (*self._loops, *readers):
             job.cancel()
         await asyncio.gather(*self._loops, *readers, return_exceptions=True)
-        if readers:
-            with suppress(StoreError, TimeoutError):  # The leases will expire instead.
-                async with asyncio.timeout(_RELEASE_SECONDS):
-                    await asyncio.to_thread(self._log.release)
+        with suppress(StoreError, TimeoutError):  # The leases will expire instead.
+            async with asyncio.timeout(_RELEASE_SECONDS):
+                await asyncio.to_thread(self._log.release)
 
     def run(self, task: OpenTask) -> None:
         """Start a `TaskReader` for a task if none is running. This replica must hold the task's lease."""

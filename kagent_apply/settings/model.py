@@ -48,8 +48,10 @@ def _validate_path(text: str) -> str:
 
 
 def _parse_duration(value: Any) -> Any:
-    match = re.fullmatch(r"(\d{1,6})([smhd])", value) if isinstance(value, str) else None
-    return int(match[1]) * {"s": 1, "m": 60, "h": 3_600, "d": 86_400}[match[2]] if match else value
+    match = re.fullmatch(r"(\d{1,9})([smhd]?)", str(value))
+    if isinstance(value, str) and not match:
+        raise ValueError("must be a whole number and a unit, such as `90m`, `12h` or `30d`")
+    return int(match[1]) * {"m": 60, "h": 3_600, "d": 86_400}.get(match[2], 1) if match else value
 
 
 def _split_commas(value: Any) -> Any:

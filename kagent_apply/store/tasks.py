@@ -233,20 +233,19 @@ class TaskStore:
     def page(
         self,
         instance_id: str,
-        path: str,
         limit: int,
         *,
         before: str = "",
         matching: Status | None = None,
         inherited: bool = False,
     ) -> tuple[list[StoredTask], int]:
-        """Return one page of tasks, newest first, and the total number of matching tasks.
+        """Return one page of the top agent's tasks, newest first, and the total number of matching tasks.
 
         `before` is the ID of the last task on the previous page.
         `matching` gives the required state (0 for any) and the earliest status time.
         `inherited` includes the tasks that a fork got from its checkpoint.
         """
-        filters = [IN_HISTORY if inherited else _OF_INSTANCE, TASK.c.path == path]
+        filters = [IN_HISTORY if inherited else _OF_INSTANCE, TASK.c.path == ""]
         if matching is not None:
             filters.append(TASK.c.status_micros >= matching.status_micros)
             if matching.state:

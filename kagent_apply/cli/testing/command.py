@@ -16,7 +16,7 @@ import click
 from kagent_apply.cli.names import choose_agent
 from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.cli.run import model_options, open_project, secrets_option
-from kagent_apply.errors import ApplyError, ConfigError, describe_os_error
+from kagent_apply.errors import ApplyError, ConfigError, RequestError, describe_os_error
 from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.text import Style, printable
@@ -107,6 +107,8 @@ def command(
     outcomes: list[Outcome] = []
     try:
         _run_cases(due, runners, repeat, tests, outcomes, use_color(color, sys.stdout))
+    except RequestError as error:  # The agent did not start, which is not a failure of a case.
+        raise ConfigError(str(error), error.hint) from None
     finally:
         click.echo(_summarize(outcomes, len(cases) - len(due), len(due) - len(outcomes)))
         if junit:

@@ -193,6 +193,12 @@ def test_mistake_is_reported_before_a_model_is_called(project: Path, old: str, n
     ), done.err
 
 
+@pytest.mark.process
+def test_missing_key_is_not_a_failed_case(project: Path) -> None:
+    done = call("test", "--all", env={"OPENAI_API_KEY": ""})
+    assert (done.status, "not run" in done.out, "OPENAI_API_KEY" in done.err) == (2, True, True), done.err
+
+
 def test_unpinned_server_is_an_error(project: Path) -> None:
     shutil.rmtree(project / ".kagent/tools")
     done = call("test")

@@ -24,8 +24,11 @@ from tests.apply.cli.real_server import get_probe
 from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, Upstream, agent, edition, revision
+from tests.apply.store.conftest import empty_file, shared_database, url
 from tests.ports import free_port
 from tests.running import Run
+
+__all__ = ["empty_file", "shared_database", "url"]
 
 pytestmark = pytest.mark.process
 
@@ -190,6 +193,51 @@ def test_idle_instances_are_deleted(tmp_path: Path) -> None:
         IdleDeleter(service.components.dependencies.operations, 3600).delete_idle(an_hour_after_creation)
         listed = service.call("owner", "list").out
         assert (idle in listed, used in listed) == (False, True)
+
+
+@pytest.mark.parametrize("text", ["1.5h", "1w", "soon"])
+def test_invalid_duration_shows_valid_ones(text: str) -> None:
+    with pytest.raises(ValueError, match="such as `90m`"):
+        Settings(delete_idle_after=text)  # type: ignore[arg-type]
+
+
+def test_message_that_arrives_after_the_idle_scan_saves_the_instance(tmp_path: Path, url: str) -> None:
+    with serving(tmp_path, store=url) as service:
+        instance, store = service.create("reviewer"), service.components.dependencies.store
+        find_idle, statuses = store.find_idle, []
+
+        def find_then_send(*arguments: Any) -> object:
+            if found := find_idle(*arguments):
+                statuses.append(service.call("owner", "send", instance, "hello").status)
+            return found
+
+        with patch.object(type(store), "find_idle", staticmethod(find_then_send)):
+            deleter = IdleDeleter(service.components.dependencies.operations, 3600)
+            deleter.delete_idle(datetime.now(UTC) + timedelta(hours=1))
+        assert statuses == [0]
+        assert "hello" in service.call("owner", "tasks", instance).out
+        deleter.delete_idle(datetime.now(UTC) + timedelta(hours=2))
+        assert instance not in service.call("owner", "list").out
+
+
+def test_limit_counts_only_outdated_instances(tmp_path: Path) -> None:
+    with serving(tmp_path) as service:
+        updated, *outdated = (service.create("coordinator") for _ in range(3))
+        service.deploy_second_edition_without_the_reviewer()
+        service.call("owner", "update", updated)
+        for limit in (1, 2):
+            done = service.call("owner", "list", "--outdated", "--limit", str(limit))
+            assert [row.split()[0] for row in done.out.splitlines()[1:]] == outdated[:limit]
+            assert ("more results" in done.err) == (limit == 1)
+
+
+def test_update_rejects_an_unknown_full_agent_name(tmp_path: Path) -> None:
+    with serving(tmp_path) as service:
+        known = agent("coordinator")
+        name = f"{known.namespace}/{known.harness}/{known.agent_template}"
+        assert service.call("owner", "update", "--agent", name).status == 0
+        done = service.call("owner", "update", "--agent", f"{name}x")
+        assert (done.status, "there is no agent named" in done.err) == (2, True)
 
 
 def test_server_with_another_state_directory_leaves_instances_intact(tmp_path: Path) -> None:

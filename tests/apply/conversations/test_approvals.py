@@ -52,6 +52,21 @@ async def test_subscriber_of_a_waiting_task_sees_it_continue(h: Harness) -> None
 
 
 @with_harness
+async def test_subscriber_sees_the_answer_before_the_agent_reacts(h: Harness) -> None:
+    task = await h.ask("ask delete")
+    events = h.gateway.follow(h.instance, task.id, after=None)
+    await anext(events)
+    waiting = asyncio.ensure_future(anext(events))
+    await asyncio.sleep(0.1)
+    h.substrate_ready.clear()
+    await h.gateway.send(h.instance, approval(task))
+    assert outcome((await waiting).task) == "WORKING"
+    h.substrate_ready.set()
+    assert outcome(await h.wait(task.id)) == "COMPLETED"
+    await events.aclose()
+
+
+@with_harness
 async def test_one_of_several_answers_wins_and_can_be_repeated(h: Harness) -> None:
     task = await h.ask("ask ask delete")
     replicas = [h.gateway, await h.replica()] * 3

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 import time
 from collections.abc import AsyncIterator
 from operator import methodcaller
@@ -200,6 +201,18 @@ async def test_renewal_in_progress_does_not_take_back_released_leases(h: Harness
         await h.gateway.close()
         await until(lambda: phases[-1] == "ended")
     await until(lambda: h.tasks.acquire(LeaseRequest("new", 600)))
+
+
+@with_harness
+async def test_closing_replica_releases_a_task_that_it_has_not_started_yet(h: Harness) -> None:
+    await h.begin("wait")
+    await h.gateway.close()
+    loading = threading.Event()
+    with patch("kagent_apply.conversations.scheduler.Scheduler._load", lambda *_: loading.set()):
+        replica = await h.replica()
+        await until(loading.is_set)
+        await replica.close()
+    assert h.tasks.acquire(LeaseRequest("new", 600))
 
 
 @with_harness
