@@ -13,10 +13,9 @@ from urllib.parse import parse_qsl
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.hub import KAGENT_V1
-from kagent_render.manifests.objects import as_list, as_mapping
 from kagent_render.manifests.providers import fields_in_category
 
 # Matches files that may define a Secret, but not files that only refer to one.

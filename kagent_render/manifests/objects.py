@@ -5,14 +5,14 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.wording import suggest
-from kagent_render.common.formats.document import Document, Locator
+from kagent_render.common.formats.document import Document, Locator, as_list
 from kagent_render.common.formats.yaml_reader import YAMLDocument, read_yaml
 from kagent_render.common.fs import Reader, ReadError
 
@@ -136,19 +136,9 @@ def get_field(value: Any, *field: str | int) -> Any:
     return value
 
 
-def as_list(value: object) -> list[Any]:
-    """Return `value` if it is a list, or else an empty list."""
-    return value if isinstance(value, list) else []
-
-
 def get_list(value: Any, *field: str | int) -> list[Any]:
     """Return the list at a path in unvalidated data, or an empty list if there is none."""
     return as_list(get_field(value, *field))
-
-
-def as_mapping(value: object) -> Mapping[str, Any]:
-    """Return `value` if it is a mapping, or else an empty mapping."""
-    return value if isinstance(value, dict) else {}
 
 
 def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document, translate_fields
+from kagent_render.common.formats.document import Document, as_mapping, translate_fields
 from kagent_render.common.values import value_class
-from kagent_render.manifests.objects import as_mapping, get_field, get_list, walk_fields
+from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.unused import find_references
 
 OLD_GROUP: Final = "kagent.dev"

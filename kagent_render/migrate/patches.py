@@ -16,7 +16,8 @@ from typing import Any, Final
 
 from ruamel.yaml.scalarstring import LiteralScalarString
 
-from kagent_render.manifests.objects import as_mapping, get_field, get_list
+from kagent_render.common.formats.document import as_mapping
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.v0 import (
     DECLARATIVE,
     OLD_GROUP,

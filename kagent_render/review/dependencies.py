@@ -19,20 +19,13 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.credentials import may_be_credential
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import (
-    as_list,
-    as_mapping,
-    get_field,
-    is_primary,
-    walk_fields,
-    walk_strings,
-)
+from kagent_render.manifests.objects import get_field, is_primary, walk_fields, walk_strings
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, Patch, widening

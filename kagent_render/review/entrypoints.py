@@ -13,17 +13,11 @@ from functools import cached_property, partial
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.manifests.config import EntryPoint, compile_filter, output_path
-from kagent_render.manifests.objects import (
-    as_mapping,
-    find_config_map_names,
-    is_foreign_agent,
-    is_primary,
-    read_objects,
-)
+from kagent_render.manifests.objects import find_config_map_names, is_foreign_agent, is_primary, read_objects
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics

@@ -14,16 +14,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.values import value_class
-from kagent_render.manifests.objects import (
-    as_list,
-    as_mapping,
-    get_field,
-    is_primary,
-    walk_fields,
-    walk_strings,
-)
+from kagent_render.manifests.objects import get_field, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.v0 import OLD_GROUP
 from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
 

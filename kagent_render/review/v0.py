@@ -13,14 +13,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.origins import SERVICE_SUFFIX
 from kagent_render.compiler.v0.agents import Member, Use, V0Agent, read_server
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.credentials import format_command
 from kagent_render.manifests.decoding import KIND_VERSIONS, check_variables
-from kagent_render.manifests.objects import as_mapping, get_field, get_list
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.shape import apply_defaults
 from kagent_render.review import topics

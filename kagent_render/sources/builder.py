@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_input, is_primary, walk_fields
+from kagent_render.manifests.objects import get_field, is_input, is_primary, walk_fields
 from kagent_render.sources.built import (
     BuildError,
     SourceTrace,

@@ -18,9 +18,9 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, as_list, as_mapping, get_field
+from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.built import build_diagnostic, with_default_namespace, with_metadata
 from kagent_render.sources.checkout import (

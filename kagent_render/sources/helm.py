@@ -11,12 +11,11 @@ from typing import Final
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.config import EntryPointConfig, RenderConfig
 from kagent_render.manifests.objects import (
     PRIMARY_KINDS,
-    as_list,
     find_config_map_names,
     get_field,
     is_input,

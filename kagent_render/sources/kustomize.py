@@ -19,12 +19,12 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list
 from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
-from kagent_render.manifests.objects import as_list, get_field, is_input, walk_fields, walk_strings
+from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
 from kagent_render.sources.built import BuildError, build_diagnostic, parse_built
 from kagent_render.sources.checkout import Checkout, is_kustomization, resolve_path
 from kagent_render.sources.parsing import mentions_compiled_version, mentions_deployer

@@ -14,11 +14,11 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
-from kagent_render.manifests.objects import as_list, get_field, walk_strings
+from kagent_render.manifests.objects import get_field, walk_strings
 from kagent_render.sources.checkout import is_kustomization, is_within
 
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")

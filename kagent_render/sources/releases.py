@@ -13,9 +13,9 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_list
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import as_list, get_field
+from kagent_render.manifests.objects import get_field
 from kagent_render.sources.checkout import CHART_FILE, Checkout, resolve_path
 from kagent_render.sources.deployers import find_deployers
 from kagent_render.sources.parsing import mentions_agent

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import yaml
 
+from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import contains_secret
-from kagent_render.manifests.objects import as_list, as_mapping
 from kagent_render.sources.built import split_stream
 
 NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")

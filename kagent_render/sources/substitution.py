@@ -18,8 +18,8 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import as_list, as_mapping, get_field
+from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.manifests.objects import get_field
 
 MARKER_PREFIX: Final = "kagent-unresolved-"
 

@@ -175,5 +175,15 @@ def translate_fields(document: Document, translate: Callable[[FieldPath], FieldP
     )
 
 
+def as_list(value: object) -> list[Any]:
+    """Return `value` if it is a list, or else an empty list."""
+    return value if isinstance(value, list) else []
+
+
+def as_mapping(value: object) -> Mapping[str, Any]:
+    """Return `value` if it is a mapping, or else an empty mapping."""
+    return value if isinstance(value, dict) else {}
+
+
 def _string_or_none(value: object) -> str | None:
     return value if isinstance(value, str) else None

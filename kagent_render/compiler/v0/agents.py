@@ -15,14 +15,14 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, Severity, escalate_warnings
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
 from kagent_render.compiler.gotemplate.errors import TemplateError, TemplateSyntaxError
 from kagent_render.manifests import v0
 from kagent_render.manifests.decoding import check_readable, check_variables, decode_document
 from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.hub import McpServer
-from kagent_render.manifests.objects import as_mapping, get_field, get_list, is_foreign_agent
+from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent
 from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
 
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")

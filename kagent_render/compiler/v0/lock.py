@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.compiler.lock.model import (
     Lock,
@@ -32,7 +32,7 @@ from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Isolation
-from kagent_render.manifests.objects import as_mapping, get_field
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.providers import PROVIDERS
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.origins import SERVICE_SUFFIX
 from kagent_render.compiler.v0.agents import Member, Use, V0Agent, decode_as
 from kagent_render.manifests import v0
@@ -24,7 +24,7 @@ from kagent_render.manifests.hub import (
     ModelConfig,
     Variant,
 )
-from kagent_render.manifests.objects import as_mapping, get_list
+from kagent_render.manifests.objects import get_list
 
 _HARNESS: Final = "local"
 _CHART_MODEL: Final = {
