@@ -37,8 +37,11 @@ def _json(heading: str) -> Any:
 
 def test_settings_example() -> None:
     (block,) = code_blocks(_SECTIONS["Configure"], "yaml")
-    settings, _ = load_settings({}, {}, ConfigFile("settings.yaml", block.text))
+    shipped, changes = yaml.safe_load((_BASE / "settings.yaml").read_text()), yaml.safe_load(block.text)
+    assert changes.keys() < shipped.keys()
+    settings, _ = load_settings({}, {}, ConfigFile("settings.yaml", yaml.safe_dump(shipped | changes)))
     assert settings.authenticated
+    assert settings.policy
 
 
 def test_secrets_table() -> None:
