@@ -134,6 +134,7 @@ class Change:
         lock_only: The change appears in the committed locks, but not in the source manifests.
         detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.
+        is_risky: The change fails `--fail-on risk`. Every risky change also widens.
     """
 
     topic: Topic
@@ -148,6 +149,7 @@ class Change:
     lock_only: bool = False
     detail: str = ""
     is_critical: bool = False
+    is_risky: bool = False
 
     @property
     def widens(self) -> bool:

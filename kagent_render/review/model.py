@@ -251,6 +251,11 @@ class Subject:
         return any(caveat.widens for caveat in self.caveats)
 
     @property
+    def is_risky(self) -> bool:
+        """Whether a change is risky, or a problem such as a stale lock could hide one."""
+        return self.is_uncertain or any(change.is_risky for change in self.changes)
+
+    @property
     def _is_new(self) -> bool:
         return self.kind is ChangeKind.ADDED and self.type is not SubjectType.ROOT
 
@@ -435,6 +440,11 @@ class Review:
     def widens(self) -> bool:
         """Whether any agent gains access, or might gain it."""
         return any(subject.effect is Effect.WIDENS for subject in self.subjects)
+
+    @property
+    def is_risky(self) -> bool:
+        """Whether the review fails `--fail-on risk`."""
+        return any(subject.is_risky for subject in self.subjects)
 
     @property
     def head_errors(self) -> list[Diagnostic]:

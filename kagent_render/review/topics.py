@@ -156,6 +156,8 @@ class Topic:
     implied_by_scope: bool = False
 
 
+ABILITY: Final = Topic("ability", "ability", "what an agent can do, such as read Secrets", GRANT)
+PERMISSION: Final = Topic("permission", "permission", "an RBAC permission of an agent or its server", GRANT)
 AGENT: Final = Topic("agent", "sub-agent", "an agent bound as a tool", GRANT)
 ISOLATION: Final = Topic(
     "isolation",
@@ -323,6 +325,7 @@ TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance
 """All categories of change, most important first."""
 
 PRIORITY: Final = (
+    ABILITY,
     SKILL,
     SOURCE,
     S3_ENDPOINT,

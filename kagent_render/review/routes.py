@@ -1,0 +1,365 @@
+"""Follow the address of an MCP server to the workloads that answer it.
+
+A route is an upper bound. An object without a namespace matches every namespace, every copy of an object is
+followed, and so is every HTTP rule that can match, whatever its precedence.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from fnmatch import fnmatchcase
+from typing import Any, Final
+
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import value_class
+from kagent_render.manifests.objects import get_field, get_list, walk_fields
+
+NamespacedName = tuple[str, str]
+"""A namespace and a name."""
+
+_TOOLHIVE_GROUP: Final = "toolhive.stacklok.dev"
+_TOOLHIVE_SERVICES: Final = {
+    "MCPServer": "mcp-{}-proxy",
+    "MCPRemoteProxy": "mcp-{}-remote-proxy",
+    "VirtualMCPServer": "vmcp-{}",
+}
+_URL: Final = re.compile(r"(?:(\w+)://)?(?:[^/?#]*@)?((?:\$\{[^}]*\}|[^:/?#])*)[^/?#]*([^?#]*)")
+
+
+@dataclass(slots=True)
+class Route:
+    """Where requests to an MCP server go. Routes are cached, so callers must not modify them.
+
+    Attributes:
+        objects: Every object on the way, nearest first, including attached policies and the workloads.
+        dead_ends: The Services that nothing provides, or that lead to no workload.
+        external_hosts: The hosts outside the cluster at which the route ends.
+        accounts_by_workload: Each workload, with the ServiceAccount of its Pods.
+    """
+
+    objects: list[Document] = field(default_factory=list)
+    dead_ends: list[NamespacedName] = field(default_factory=list)
+    external_hosts: list[str] = field(default_factory=list)
+    accounts_by_workload: list[tuple[Document, NamespacedName]] = field(default_factory=list)
+
+    @property
+    def workloads(self) -> list[Document]:
+        """The objects that run Pods at the end of the route."""
+        return list(dict.fromkeys(workload for workload, _ in self.accounts_by_workload))
+
+    @property
+    def accounts(self) -> list[NamespacedName]:
+        """The ServiceAccounts of the workloads' Pods."""
+        return list(dict.fromkeys(account for _, account in self.accounts_by_workload))
+
+
+@value_class
+class _Request:
+    """A request on its way. `host` and `path` are empty if they could be anything."""
+
+    namespace: str
+    host: str = ""
+    path: str = ""
+
+
+_Hops = Iterator[tuple[Document, _Request]]
+
+
+def pod_template(document: Document) -> Mapping[str, Any]:
+    """Return the `metadata` and `spec` of the Pods that an object runs, or nothing if it runs none."""
+    ref, spec = document.ref, as_mapping(document.value.get("spec"))
+    if ref.kind == "Pod":
+        return document.value
+    if ref.kind != "MCPServer":
+        owner = get_field(spec, "jobTemplate", "spec") or spec
+        template = as_mapping(get_field(owner, "template"))
+        is_pod = "selector" in as_mapping(owner) or get_field(template, "spec", "containers")
+        return template if is_pod else {}
+    # Both operators create an account for a server that names none.
+    if ref.group == _TOOLHIVE_GROUP:
+        pod = as_mapping(get_field(spec, "podTemplateSpec", "spec"))
+        account = spec.get("serviceAccount") or pod.get("serviceAccountName") or f"{ref.name}-sa"
+        container = spec
+    else:
+        pod = as_mapping(spec.get("deployment"))
+        account = pod.get("serviceAccountName") or ref.name
+        variables = [{"name": name, "value": value} for name, value in as_mapping(pod.get("env")).items()]
+        container = {**pod, "command": [pod["cmd"]] if pod.get("cmd") else [], "env": variables}
+    labels = {"app.kubernetes.io/name": ref.name, "app.kubernetes.io/instance": ref.name}
+    return {
+        "metadata": {"labels": {**labels, **as_mapping(pod.get("labels"))}},
+        "spec": {**pod, "serviceAccountName": account, "containers": [container]},
+    }
+
+
+def matches_selector(selector: object, value: object) -> bool:
+    """Return whether a Kubernetes LabelSelector matches `metadata.labels` of an object or a Pod template."""
+    labels = as_mapping(get_field(value, "metadata", "labels"))
+    for expression in get_list(selector, "matchExpressions"):
+        key = str(get_field(expression, "key"))
+        is_listed = key in labels and labels[key] in get_list(expression, "values")
+        results = {
+            "In": is_listed,
+            "NotIn": not is_listed,
+            "Exists": key in labels,
+            "DoesNotExist": key not in labels,
+        }
+        if not results.get(str(get_field(expression, "operator")), True):
+            return False
+    required = as_mapping(get_field(selector, "matchLabels"))
+    return all(labels.get(key) == label for key, label in required.items())
+
+
+class Routes:
+    """Traces MCP addresses through the deployed `objects`."""
+
+    def __init__(self, objects: Iterable[Document]) -> None:
+        self._index: defaultdict[tuple[str, ...], list[Document]] = defaultdict(list)
+        self._traced: dict[object, Route] = {}
+        for document in objects:
+            for key in _list_index_keys(document):
+                self._index[key].append(document)
+
+    def trace(self, url: str, namespace: str) -> Route:
+        """Follow a URL that a Pod in `namespace` connects to."""
+        if (url, namespace) not in self._traced:
+            tracer = _Tracer(self)
+            self._traced[url, namespace] = tracer.follow(tracer.resolve_url(url, namespace))
+        return self._traced[url, namespace]
+
+    def trace_server(self, document: Document) -> Route:
+        """Follow a RemoteMCPServer, MCPServer, ToolServer or Service. It is the first of `Route.objects`."""
+        if document not in self._traced:
+            start = (document, _Request(document.ref.namespace or ""))
+            self._traced[document] = _Tracer(self).follow([start])
+        return self._traced[document]
+
+    def find(self, namespace: str, *key: object) -> list[Document]:
+        """Return the objects with a key such as (kind,) or (kind, name). An empty namespace means any."""
+        documents = self._index.get(tuple(map(str, key)), ())
+        return [document for document in documents if may_be_same(document.ref.namespace, namespace)]
+
+
+def may_be_same(first: object, second: object) -> bool:
+    """Return whether two namespaces may be equal once deployed. Either may be missing or a Flux variable."""
+    return first == second or not first or not second or "${" in f"{first}{second}"
+
+
+def _list_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
+    ref, spec = document.ref, document.value.get("spec")
+    name = ref.name or ""
+    yield from ((ref.kind,), (ref.kind, name), ("in namespace", ref.namespace or ""))
+    # The controllers of these kinds create a Service.
+    if ref.group == _TOOLHIVE_GROUP and ref.kind in _TOOLHIVE_SERVICES:
+        yield "Service", _TOOLHIVE_SERVICES[ref.kind].format(name)
+    elif ref.kind in ("MCPServer", "Gateway"):
+        yield from (("Service",), ("Service", name))
+    if ref.kind == "Gateway":
+        yield "Service", f"{name}-{get_field(spec, 'gatewayClassName')}"  # Istio's naming
+    if ref.kind == "EndpointSlice":
+        yield "Endpoints", str(get_field(document.value, "metadata", "labels", "kubernetes.io/service-name"))
+    for label in as_mapping(get_field(pod_template(document), "metadata", "labels")).items():
+        yield "pod label", *map(str, label)
+    for parent in get_list(spec, "parentRefs"):
+        yield "child of", str(get_field(parent, "kind") or "Gateway"), str(get_field(parent, "name"))
+    # Autoscalers have a `targetRef` too, but do not act on requests.
+    if ref.kind.endswith(("Policy", "Authentication")):
+        for target in (
+            *get_list(spec, "targetRefs"),
+            *get_list(spec, "targetSelectors"),
+            get_field(spec, "targetRef"),
+        ):
+            yield "policy for", str(get_field(target, "kind")), str(get_field(target, "name") or "")
+
+
+class _Tracer:
+    """Builds one route. Each method in `_HOPS` yields the objects that a request goes to next."""
+
+    def __init__(self, routes: Routes) -> None:
+        self._find = routes.find
+        self._route = Route()
+
+    def follow(self, start: Iterable[tuple[Document, _Request]]) -> Route:
+        route = self._route
+        hops = list(start)
+        for document, arrived in hops:
+            request = replace(arrived, namespace=document.ref.namespace or arrived.namespace)
+            self._record(document, request.namespace)
+            if pod := pod_template(document):
+                spec = as_mapping(pod.get("spec"))
+                account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
+                route.accounts_by_workload.append((document, (request.namespace, str(account))))
+                continue
+            ends = len(route.dead_ends) + len(route.external_hosts)
+            following = list(_HOPS.get(document.ref.kind, _Tracer.from_addresses)(self, document, request))
+            if not following and ends == len(route.dead_ends) + len(route.external_hosts):
+                route.dead_ends.append((request.namespace, document.ref.name or ""))
+            hops += [hop for hop in dict.fromkeys(following) if hop not in hops]
+        return Route(
+            list(dict.fromkeys(route.objects)),
+            list(dict.fromkeys(route.dead_ends)),
+            list(dict.fromkeys(route.external_hosts)),
+            list(dict.fromkeys(route.accounts_by_workload)),
+        )
+
+    def _record(self, document: Document, namespace: str) -> None:
+        kind = document.ref.kind
+        self._route.objects += [document, *self._find(namespace, "policy for", kind, document.ref.name)]
+        for policy in self._find(namespace, "policy for", kind, ""):
+            selectors = get_list(policy.value, "spec", "targetSelectors")
+            if any(matches_selector(selector, document.value) for selector in selectors):
+                self._route.objects.append(policy)
+
+    def resolve_url(self, url: str, namespace: str) -> _Hops:
+        parts = _URL.match(url.strip())
+        assert parts is not None
+        scheme, host, path = parts[1], parts[2].lower().rstrip("."), parts[3]
+        request = _Request(namespace, host, path or ("/" if scheme else ""))
+        routes = [*self._find("", "HTTPRoute"), *self._find("", "Ingress")]
+        routes = [
+            route for route in routes if self._serves_host(route, host) and _list_backends(route, request)
+        ]
+        yield from ((route, replace(request, namespace="")) for route in routes)
+
+        labels = re.sub(r"\.svc(\..*)?$", "", host).split(".")
+        # `tools.ops` is a Service, whereas `example.com` is not. Public servers use HTTPS.
+        is_short_name = len(labels) == 2 and (scheme != "https" or self._find("", "in namespace", labels[1]))
+        if len(labels) == 1:
+            yield from self._resolve_reference({"name": host}, request)
+        elif ".svc." in f"{host}." or (is_short_name and not routes and "${" not in host):
+            yield from self._resolve_reference({"name": labels[-2], "namespace": labels[-1]}, request)
+        elif not routes:
+            self._route.external_hosts.append(host)
+
+    def _serves_host(self, route: Document, host: str) -> bool:
+        spec = route.value.get("spec")
+        hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
+        # An HTTPRoute without hostnames has those of its Gateway.
+        for gateway in () if any(hosts) else self._list_gateways(route):
+            hosts += (
+                get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
+            )
+        return any(fnmatchcase(host, str(pattern).lower()) for pattern in hosts if pattern)
+
+    def _list_gateways(self, route: Document) -> Iterator[Document]:
+        for parent in get_list(route.value, "spec", "parentRefs"):
+            namespace = get_field(parent, "namespace") or route.ref.namespace
+            yield from self._find(namespace or "", "Gateway", get_field(parent, "name"))
+
+    def _resolve_reference(self, reference: object, request: _Request) -> _Hops:
+        kind, name = get_field(reference, "kind") or "Service", str(get_field(reference, "name"))
+        namespace = str(get_field(reference, "namespace") or request.namespace)
+        # kgateway can delegate to all the HTTPRoutes of a namespace.
+        found = self._find(namespace, kind) if name == "*" else self._find(namespace, kind, name)
+        if not found:
+            self._route.dead_ends.append((namespace, name))
+        return ((document, replace(request, namespace=namespace)) for document in found)
+
+    def from_service(self, service: Document, request: _Request) -> _Hops:
+        namespace, spec = request.namespace, as_mapping(service.value.get("spec"))
+        if spec.get("externalName"):
+            yield from self.resolve_url(f"https://{spec['externalName']}{request.path or '/*'}", namespace)
+        selector = as_mapping(spec.get("selector"))
+        targets = self._find(namespace, "Endpoints", service.ref.name)
+        targets += self._find(namespace, "Gateway", selector.get("gateway.networking.k8s.io/gateway-name"))
+        for label in list(selector.items())[:1]:
+            for workload in self._find(namespace, "pod label", *label):
+                if matches_selector({"matchLabels": selector}, pod_template(workload)):
+                    targets.append(workload)
+        # In a service mesh, an HTTPRoute can redirect the requests for a Service.
+        targets += self._find(namespace, "child of", "Service", service.ref.name)
+        yield from ((target, request) for target in targets)
+
+    def from_gateway(self, gateway: Document, request: _Request) -> _Hops:
+        attached = []
+        for route in self._find("", "child of", "Gateway", gateway.ref.name):
+            if gateway in self._list_gateways(route) and _list_backends(route, request):
+                attached.append(route)
+        matching = []
+        for route in attached:
+            has_hostnames = get_list(route.value, "spec", "hostnames")
+            if not has_hostnames or not request.host or self._serves_host(route, request.host):
+                matching.append(route)
+        # If no route serves the URL's host, the client probably sends a Host header of its own.
+        return ((route, request) for route in matching or attached)
+
+    def from_route(self, route: Document, request: _Request) -> _Hops:
+        for gateway in self._list_gateways(route):
+            self._record(gateway, gateway.ref.namespace or "")
+        for backend in _list_backends(route, request):
+            # Filters and policies can rewrite the host and the path.
+            yield from self._resolve_reference(backend, _Request(request.namespace))
+
+    def from_backend(self, backend: Document, request: _Request) -> _Hops:
+        yield from self.from_addresses(backend, request)
+        for target in get_list(backend.value, "spec", "mcp", "targets"):
+            if reference := get_field(target, "static", "backendRef"):
+                yield from self._resolve_reference(reference, request)
+            selector = as_mapping(get_field(target, "selector"))
+            # kgateway's field names are singular. Labels of namespaces are rarely in Git, so any may match.
+            namespace = "" if "namespaces" in selector or "namespace" in selector else request.namespace
+            for service in self._find(namespace, "Service") if selector else ():
+                labelled = pod_template(service) or service.value
+                if matches_selector(selector.get("services") or selector.get("service"), labelled):
+                    yield service, _Request(namespace)
+
+    def from_virtual_server(self, server: Document, request: _Request) -> _Hops:
+        for kind in ("MCPServer", "MCPRemoteProxy", "MCPServerEntry"):
+            for member in self._find(request.namespace, kind):
+                if _toolhive_group(member) == _toolhive_group(server):
+                    yield member, request
+
+    def from_addresses(self, document: Document, request: _Request) -> _Hops:
+        """Follow the URLs, hosts and IP addresses of a server, a static backend or a Service's endpoints."""
+        for path, address in walk_fields({**document.value, "metadata": None, "status": None}):
+            name = next(key for key in reversed(path) if isinstance(key, str)).lower()
+            if name in ("url", "remoteurl", "host", "hostname", "ip", "addresses"):
+                yield from self.resolve_url(address, request.namespace)
+
+
+_HOPS: Final[Mapping[str, Callable[[_Tracer, Document, _Request], _Hops]]] = {
+    "Service": _Tracer.from_service,
+    "Gateway": _Tracer.from_gateway,
+    "HTTPRoute": _Tracer.from_route,
+    "TCPRoute": _Tracer.from_route,
+    "TLSRoute": _Tracer.from_route,
+    "Ingress": _Tracer.from_route,
+    "AgentgatewayBackend": _Tracer.from_backend,
+    "Backend": _Tracer.from_backend,
+    "VirtualMCPServer": _Tracer.from_virtual_server,
+}
+"""How a request leaves an object of each kind. The default is `from_addresses`."""
+
+
+def _toolhive_group(document: Document) -> object:
+    spec = document.value.get("spec")
+    reference = get_field(spec, "groupRef") or get_field(spec, "config", "groupRef")
+    return get_field(reference, "name") or reference
+
+
+def _list_backends(route: Document, request: _Request) -> list[Any]:
+    """Return the references to backends in those rules of a route or Ingress that can match a request."""
+    backends = [get_field(route.value, "spec", "defaultBackend", "service")]
+    for rule in get_list(route.value, "spec", "rules"):
+        paths = [as_mapping(get_field(match, "path")) for match in get_list(rule, "matches")] or [{}]
+        if any(_may_match(path.get("type", "Prefix"), path.get("value"), request.path) for path in paths):
+            backends += get_list(rule, "backendRefs")
+            backends += (get_field(step, "requestMirror", "backendRef") for step in get_list(rule, "filters"))
+        for entry in get_list(rule, "http", "paths"):
+            if _may_match(get_field(entry, "pathType"), get_field(entry, "path"), request.path):
+                backends.append(get_field(entry, "backend", "service"))
+    return [backend for backend in backends if backend]
+
+
+def _may_match(match_type: object, pattern: object, path: str) -> bool:
+    if (
+        match_type not in ("Exact", "Prefix", "PathPrefix")
+        or path in ("", "/*")
+        or "${" in f"{pattern}{path}"
+    ):
+        return True
+    prefix = str(pattern or "").rstrip("/")
+    return path.rstrip("/") == prefix or (match_type != "Exact" and path.startswith(f"{prefix}/"))
