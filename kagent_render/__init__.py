@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic
     from kagent_render.common.errors import RenderError
     from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
+    from kagent_render.pipeline.disk import write_file
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.servers import ToolServer
@@ -35,6 +36,7 @@ __all__ = [
     "load_revision",
     "load_skill_directory",
     "load_skills",
+    "write_file",
 ]
 
 _MODULES = {
@@ -53,6 +55,7 @@ _MODULES = {
     "load_revision": "pipeline.revision",
     "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",
+    "write_file": "pipeline.disk",
 }
 
 

@@ -225,7 +225,7 @@ def command(
             output,
             shlex.join([*again, "-m"]),
             conversation.switch_to,
-            Development(workspace, pair, session, servers, secrets),
+            Development(workspace, pair, session, servers, secrets, mcp),
         )
         converse(terminal, message)
         if message is None and sys.stdin.isatty():
@@ -241,6 +241,7 @@ class Development:
     session: Session
     servers: Mapping[str, Endpoint | None]
     secrets: Path | None
+    mcp: McpOptions
 
     def has_new_edits(self, instance_id: str) -> bool:
         """Return whether file edits since the last check would change the revision that the instance runs."""
@@ -272,11 +273,14 @@ class Development:
 
     def save_test(self, instance_id: str, name: str) -> str:
         """Write the conversation as a test case, and return the file's path."""
-        from kagent_apply.cli.testing.records import save_case
+        from kagent_apply.cli.testing.records import remove_secrets, save_case
+        from kagent_apply.backends.local.secrets import Secrets, read_secrets
 
         client, instance = self.session.client, (self.session.instance.namespace, instance_id)
         turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]
-        completed = [it for it in turns if it["state"] == "COMPLETED"]
+        completed = [turn for turn in turns if turn["state"] == "COMPLETED"]
+        secrets = read_secrets(self.secrets) if self.secrets else Secrets()
+        completed = remove_secrets(completed, secrets, self.mcp.credentials)
         return os.path.relpath(
             self.workspace.path / save_case(self.workspace.path, self.pair, name, completed)
         )

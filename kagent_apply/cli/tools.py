@@ -43,18 +43,13 @@ def pin(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOption
     SERVER is NAME or NAMESPACE/NAME. By default, all servers that agents use are pinned. If one fails, no
     file is changed. If you marked a tool as `readOnly: true`, the mark is kept.
     """
-    from kagent_runtime.engine import write_durably
-
     project = open_project(path)
     servers = _select(project, names, mcp, lambda server: server.is_used)
     with _connect(mcp, secrets) as fetch:
         pins = [(server, fetch(server)) for server in servers]
     for server, new in pins:
         if new != server.pin:
-            try:
-                write_durably(project.path / new.path, new.to_yaml().encode())
-            except OSError as error:
-                raise ConfigError(f"cannot write `{new.path}`: {describe_os_error(error)}") from None
+            kagent_render.write_file(project.path / new.path, new.to_yaml().encode(), project=project.path)
         state = "is current" if new == server.pin else "was written"
         click.echo(f"{os.path.relpath(project.path / new.path)} {state} ({plural(len(new.tools), 'tool')})")
         _print_drift(server, new)
@@ -132,7 +127,7 @@ def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[T
     from kagent_render.manifests.toolpins import ToolPin, parse_pin
 
     def fetch(server: ToolServer) -> ToolPin:
-        tools = list_tools(server, endpoints.get(server.name), secrets)
+        tools = list_tools(server, endpoints.get(server.name), secrets, mcp.credentials)
         for name, old in server.pin.tools.items() if server.pin else ():
             if old.marked_read_only and name in tools and not tools[name].is_annotated:
                 tools[name] = replace(tools[name], marked_read_only=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kagent_render.pipeline.disk import write_file
 import os
 import posixpath
 import shlex
@@ -138,7 +139,7 @@ def _create_project(path: Path, texts: Mapping[str, str], target: str) -> None:
     _require_absent(path, texts)
     check_not_deployed(path, [it for it in texts if it.endswith(CONFIG_FILE)])
     for name, text in texts.items():
-        _create_file(path / name, text)
+        write_file(path / name, text.encode(), project=path)
         click.echo(f"wrote {path / name}", err=True)
     click.echo(f"\ntarget: {target} ({TARGETS[target]})", err=True)
 
@@ -156,10 +157,3 @@ def _prompt_for_target(default: str) -> str:
     return answer
 
 
-def _create_file(path: Path, text: str) -> None:
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("x", encoding="utf-8", newline="\n") as file:
-            file.write(text)
-    except OSError as error:
-        raise RenderError(f"cannot write `{path}`: {error.strerror}") from None

@@ -14,7 +14,7 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import OutputError
 from kagent_render.manifests.json_schema import SPEC_MODELS, Schema, build_schema, build_schema_files
-from kagent_render.pipeline.disk import DiskOutput, stale_files, write_files
+from kagent_render.pipeline.disk import DiskOutput, stale_files, write_file
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 _KIND = click.Choice(sorted({kind for _, kind in SPEC_MODELS}), case_sensitive=False)
@@ -56,16 +56,14 @@ def _sync(directory: Path, *, write: bool) -> list[str]:
     files = {path: _format_json(schema).encode() for path, schema in build_schema_files().items()}
     stale = list(files)
     try:
-        if write:
-            directory.mkdir(parents=True, exist_ok=True)
         if directory.exists():
             with DiskOutput(directory, "") as output:
                 stale = stale_files(files, output)
-                if write:
-                    write_files(files, stale, output)
     except OSError as error:
         raise RenderError(f"cannot open `{printable(str(directory))}`: {error.strerror}") from None
     except OutputError as error:
         location = printable(str(directory / error.path.lstrip("/")))
         raise RenderError(f"`{location}` {error.problem}", error.hint) from None
+    for path in stale if write else ():
+        write_file(directory / path, files[path])
     return [printable(str(directory / path)) for path in stale]

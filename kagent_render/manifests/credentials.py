@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from dataclasses import replace
+from kagent_render.manifests.objects import walk_fields
 import itertools
 import math
 import re
@@ -59,6 +62,7 @@ _REFERENCE_PREFIX: Final = re.compile(r"[./~$<{%]|\$|[a-z][a-z0-9+.-]*://|arn:|s
 _WORD: Final = re.compile(r"[A-Za-z]+|[0-9]{1,8}|[A-Za-z0-9]{1,3}")
 _SEPARATORS: Final = re.compile(r"[-_.:/@,]+")
 _MIN_RANDOM_LENGTH: Final = 16
+_MIN_SECRET_LENGTH: Final = 8
 _MIN_ENTROPY_BITS: Final = 3.0
 _MAX_SCAN_LENGTH: Final = 16384
 _URL_FIELDS: Final = fields_in_category("url")
@@ -93,6 +97,32 @@ def is_opaque_key(name: str) -> bool:
 def redact_credentials(text: str, replacement: str) -> str:
     """Replace private keys and recognizable tokens, such as GitHub's `ghp_...`, with `replacement`."""
     return _FULL_TOKEN.sub(replacement, _PRIVATE_KEY_BLOCK.sub(replacement, text))
+
+
+def redact_secrets(value: Any, known: Collection[str]) -> Any:
+    """Return JSON data that is safe to commit: without API keys, and without the secret values in `known`."""
+    if isinstance(value, dict):
+        return {redact_secrets(key, ()): redact_secrets(item, known) for key, item in value.items()}
+    if isinstance(value, list):
+        return [redact_secrets(item, known) for item in value]
+    if not isinstance(value, str):
+        return value
+    for secret in sorted(known, key=len, reverse=True):
+        token = _SCHEME.sub("", secret.strip(), count=1)  # A server may repeat a header without its `Bearer`.
+        if len(token) >= _MIN_SECRET_LENGTH:
+            value = value.replace(token, "[redacted]")
+    return redact_credentials(value, "[redacted]") if find_key(value) else value
+
+
+def check_no_keys(document: Document) -> Diagnostic | None:
+    """Return an error for the first API key in a pin, test or transcript."""
+    for field, text in walk_fields(document.value):
+        if find_key(text):
+            message = "the value looks like an API key, which must not be committed"
+            hint = "replace it with a placeholder; revoke it if it was committed"
+            error = document.diagnostic(Reason.CREDENTIAL_LITERAL, field, message, hint=hint, sensitive=True)
+            return replace(error, object=None)
+    return None
 
 
 def may_be_credential(name: str, value: str) -> bool:

@@ -3,6 +3,7 @@
 `kagent-apply tools pin` writes these files, and the renderer only reads them. See docs/guides/tools.md.
 """
 
+from kagent_render.manifests.credentials import check_no_keys
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -219,6 +220,8 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
     if len(documents) != 1 or not isinstance(documents[0].value, dict):
         return _error(pin.path, f"the file must contain exactly one {PIN_KIND}")
     document = Document(pin.path, documents[0].value, documents[0].locator)
+    if leak := check_no_keys(document):
+        return leak
     try:
         spec = _PinFile.model_validate(document.value).spec
     except ValidationError as invalid:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kagent_render.manifests.credentials import check_no_keys
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -13,7 +14,7 @@ from pydantic import ValidationError
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import ReadError
@@ -26,7 +27,7 @@ from kagent_render.manifests.agent_tests import (
     file_name,
 )
 from kagent_render.manifests.paths import TEST_DIRECTORY
-from kagent_render.pipeline.disk import DiskOutput, write_files
+from kagent_render.pipeline.disk import write_file
 from kagent_render.pipeline.results import AgentResult, RootReport
 
 _RERUN: Final = "run `kagent-apply test`, and commit the transcripts"
@@ -89,6 +90,7 @@ class AgentTests:
     def __init__(self, report: RootReport) -> None:
         self.cases: dict[str, AgentCase] = {}
         self.errors: list[Diagnostic] = []
+        self._leaks: list[Diagnostic] = []
         self._report, self._files, self._names = report, report.root.files, report.names
         listing = self._files.files(TEST_DIRECTORY)
         for path in (*(it.path for it in listing.unreadable), *(it.path for it in listing.skipped)):
@@ -99,7 +101,7 @@ class AgentTests:
         self.orphans = [it for it in saved if it.endswith(".yaml") and it not in self.cases]
 
     def warnings(self) -> Iterator[Diagnostic]:
-        """Yield a warning for each invalid test file, and for each outdated or failed transcript."""
+        """Yield warnings for invalid tests and outdated or failed transcripts, and errors for API keys."""
         found = list(self.errors)
         for case in (it for it in self.cases.values() if it.digest and it.state != "passed"):
             subject = f"the test `{case.spec.name}` of `{case.agent}`"
@@ -112,9 +114,12 @@ class AgentTests:
                 stale = case.error(case.field, f"{subject} {_STALE[case.state]}", _RERUN)
                 found.append(replace(stale, reason=Reason.TRANSCRIPT_STALE))
         for path in self.orphans:
+            self._read_transcript(path)  # Looks for keys.
             message, source = "no test case matches this recorded transcript", SourcePosition(path, 1, 1)
             found.append(Diagnostic(Reason.TRANSCRIPT_STALE, message, hint=_RERUN, source=source))
-        return (replace(it, severity=Severity.WARNING) for it in found)
+        for problem in (*found, *self._leaks):
+            is_leak = problem.reason is Reason.CREDENTIAL_LITERAL
+            yield problem if is_leak else replace(problem, severity=Severity.WARNING)
 
     def write(self, path: str, text: str | None) -> None:
         """Atomically replace a file in `.kagent/`, or delete it if `text` is None. Never follows symlinks.
@@ -122,12 +127,8 @@ class AgentTests:
         Raises:
             RenderError: The file cannot be written.
         """
-        top, _, inner = path.partition("/")
-        with DiskOutput(self._report.root.directory, top) as output:
-            if text is None:
-                output.remove(inner)
-            else:
-                write_files({inner: text.encode(errors="replace")}, [inner], output)
+        project = self._report.root.directory
+        write_file(project / path, None if text is None else text.encode(errors="replace"), project=project)
 
     def _reject(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
         source = SourcePosition(path, line, column)
@@ -149,6 +150,9 @@ class AgentTests:
                 self._reject(path, "expected one document with `name` and `cases`", _FORMAT_HINT)
 
     def _add_cases(self, document: Document) -> None:
+        if leak := check_no_keys(document):
+            self.errors.append(leak)
+            return
         try:
             dataset = DatasetSpec.model_validate(document.value)
         except ValidationError as invalid:
@@ -212,6 +216,9 @@ class AgentTests:
         with suppress(ReadError, YAMLInvalidError, ValueError):
             data = self._files.read(path)
             (document,) = read_yaml(data)
+            if leak := check_no_keys(Document(path, as_mapping(document.value), document.locator)):
+                self._leaks.append(leak)
+                return "", None  # The review must not show it, and the next run replaces it.
             return data.decode(), Transcript.model_validate(document.value)
         return "", None
 

@@ -6,6 +6,7 @@ symlink cannot redirect a write outside the output directory.
 
 from __future__ import annotations
 
+from kagent_render.sources.git.repository import find_work_tree_root
 import errno
 import fcntl
 import os
@@ -359,6 +360,35 @@ def _try_flock(descriptor: int) -> bool:
                 "the output directory", f"cannot be locked: {os.strerror(error.errno or 0)}"
             ) from None
     return True
+
+
+def write_file(path: Path, data: bytes | None, *, project: Path | None = None) -> None:
+    """Atomically create or replace one file, or delete it if `data` is None.
+
+    A cloned repository can contain a link to any file of the user. So neither the file nor a directory
+    between `project` and the file may be a symbolic link. `project` defaults to the current Git repository.
+
+    Raises:
+        RenderError: The path leads through a symbolic link, or cannot be written.
+    """
+    target = Path(os.path.abspath(path))  # noqa: PTH100 - `resolve` would follow links
+    top = Path(os.path.abspath(project or find_work_tree_root(Path.cwd()) or "."))  # noqa: PTH100
+    if top not in target.parents:
+        top = target.parent  # The user chose a directory elsewhere.
+    while not os.path.lexists(top):
+        top = top.parent
+    name = target.relative_to(top).as_posix()
+    try:
+        # This gives a clear error. `DiskOutput` follows no link, even one that appears after this check.
+        if os.path.realpath(target) != str(top.resolve() / name):
+            raise OutputError(name, "is, or is below, a symbolic link", "remove the link")
+        with DiskOutput(top, "") as directory:
+            if data is None:
+                directory.remove(name)
+            else:
+                write_files({name: data}, [name], directory)
+    except OutputError as error:
+        raise OutputError(str(path), error.problem, error.hint) from None
 
 
 def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:

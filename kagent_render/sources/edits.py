@@ -91,6 +91,8 @@ def write_edits(edits: Sequence[FileEdit], recovery_file: Path | None = None) ->
         staged = []
         try:
             for edit in edits:
+                if edit.path.resolve() != edit.path:  # A link in a cloned repository can lead anywhere.
+                    raise OSError(0, "its path contains a symbolic link")
                 if edit.path.read_bytes() != edit.before:
                     message = f"`{os.path.relpath(edit.path)}` changed while the command was running"
                     raise RenderError(message, "nothing was written; run the command again")

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from kagent_render.compiler.assemble import RESERVED_NAMES
+from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
+from kagent_render.manifests.providers import PROVIDERS
 import json
 import re
 import sys
@@ -24,43 +27,34 @@ _DEFAULT_READY_SECONDS: Final = 30
 _INHERITED: Final = ("PATH", "LANG")
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
 
-_UNSAFE_VARIABLES: Final = re.compile(
-    r"(LD|DYLD|BASH_FUNC)_.*|(PYTHON|PERL|RUBY|LUA|PHP)[A-Z0-9_]*"
-    r"|GIT_(SSH|SSH_COMMAND|ASKPASS|EXTERNAL_DIFF|EDITOR|SEQUENCE_EDITOR|PAGER|PROXY_COMMAND|TEMPLATE_DIR"
-    r"|EXEC_PATH|CONFIG.*)|GCONV_PATH|_?JAVA_(TOOL_)?OPTIONS|JDK_JAVA_OPTIONS|CLASSPATH|NODE_OPTIONS|NODE_PATH"
-    r"|BASH_ENV|ENV|SHELLOPTS|BASHOPTS|PROMPT_COMMAND|PS4|IFS|CDPATH|SHELL|EDITOR|VISUAL|PAGER|BROWSER"
-    r"|SSH_ASKPASS|OPENSSL_CONF|OPENSSL_MODULES|OPENSSL_ENGINES|SSLKEYLOGFILE"
-    # Package managers and runtimes read their download sources and startup code from these.
-    r"|(UV|PIP|PIPX|POETRY|CONDA|MAMBA|NPM_CONFIG|PNPM|YARN|BUN|DENO|COREPACK|CARGO|RUSTUP|GEM|BUNDLE)_.*"
-    r"|RUSTC(_.*)?|RUSTFLAGS|GOPROXY|GOFLAGS|GOENV|GOTOOLCHAIN|VIRTUAL_ENV|MAVEN_OPTS|GRADLE_OPTS"
-    r"|(DOTNET|CORECLR|COR|COMPLUS|MONO)_.*|(ERL|ELIXIR)_.*|TCLLIBPATH|ZDOTDIR|FPATH|INPUTRC|MANPAGER|LESSOPEN"
-    r"|LOCPATH|NLSPATH|GLIBC_TUNABLES|GIO_(EXTRA_)?MODULE.*|GTK_(PATH|MODULES)|QT_PLUGIN_PATH"
-    r"|XDG_(CONFIG|DATA)_(HOME|DIRS)|CODEX_HOME|CLAUDE_CONFIG_DIR"
-    # These point to configuration files that can name credential helper programs.
-    r"|AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|KUBECONFIG|DOCKER_CONFIG|CLOUDSDK_.*|GOOGLE_APPLICATION_CREDENTIALS"
+_SAFE_VARIABLES: Final = frozenset(
+    {
+        *RESERVED_NAMES,
+        # What the renderer derives from a ModelConfig.
+        *(provider.key_variable for provider in PROVIDERS.values()),
+        *("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"),
+        *("OPENAI_ORGANIZATION", "OPENAI_API_VERSION", "AZURE_OPENAI_ENDPOINT", "OLLAMA_API_BASE"),
+        *("FOUNDRY_ENDPOINT", "FOUNDRY_DEPLOYMENT", "FOUNDRY_API_VERSION"),
+        *("GOOGLE_CLOUD_PROJECT", "GOOGLE_GENAI_USE_VERTEXAI"),
+        *("SAP_AI_CORE_CLIENT_ID", "SAP_AI_CORE_CLIENT_SECRET"),
+        # Settings that name no file, program or host.
+        *("LOG_LEVEL", "PYTHONUNBUFFERED", "AWS_EC2_METADATA_DISABLED"),
+        *("OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_SDK_DISABLED"),
+    }
 )
-"""Variables that would let a repository make a local process load or run arbitrary code."""
+"""The variables that a repository may set for a local process.
+
+This is an allowlist, because any library can have a variable that makes it load code or upload a file.
+"""
+
+_REGION_VARIABLES: Final = ("AWS_REGION", "GOOGLE_CLOUD_LOCATION")
 
 _NETWORK_VARIABLES: Final = re.compile(r"(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|REQUESTS)_CA_BUNDLE")
 """Proxy and trust settings. kagent-runtime takes them from the server, never from the repository."""
 
 _TRACING_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_SDK_DISABLED")
 
-_ENDPOINT_VARIABLES: Final = re.compile(r"(?!KAGENT_).*_BASE_URL|AWS_ENDPOINT_URL.*")
-"""Variables that could make a provider's SDK send its API key to a host that is not in the ModelConfig."""
-
 _RUNTIME: Final = (sys.executable, "-P", "-m", "kagent_runtime")
-
-_SAFE_VARIABLES: Final = frozenset(
-    {
-        "GIT_SSL_CAINFO",
-        "PYTHONDONTWRITEBYTECODE",
-        "PYTHONHASHSEED",
-        "PYTHONIOENCODING",
-        "PYTHONUNBUFFERED",
-        "PYTHONUTF8",
-    }
-)
 
 
 class InvalidCommandsError(ApplyError):
@@ -71,11 +65,13 @@ class InvalidCommandsError(ApplyError):
 class Command:
     """The local command to run in place of a container image.
 
-    The variables in `environment` override those of the ActorTemplate.
+    The variables in `environment` override those of the ActorTemplate. `allowed` names the ActorTemplate's
+    variables that the user accepts, besides those that are known to be safe.
     """
 
     arguments: Sequence[str]
     environment: Mapping[str, str] = field(default_factory=dict)
+    allowed: Sequence[str] = ()
 
 
 Commands = Mapping[str, Command]
@@ -152,7 +148,7 @@ def runtime_command(inherited: Mapping[str, str]) -> Command:
 
 
 def parse_commands(value: Any) -> Commands:
-    """Parse `{IMAGE: {command: [...], env: {...}}}` or the short form `{IMAGE: [...]}`.
+    """Parse `{IMAGE: {command: [...], env: {...}, allowEnv: [...]}}` or the short form `{IMAGE: [...]}`.
 
     Raises:
         InvalidCommandsError: The value has any other shape.
@@ -164,8 +160,8 @@ def parse_commands(value: Any) -> Commands:
 
 def _parse_command(image: str, entry: Any) -> Command:
     entry = {"command": entry} if isinstance(entry, list) else entry
-    if not isinstance(entry, Mapping) or set(entry) - {"command", "env"}:
-        raise InvalidCommandsError(f"`commands[{image}]` must have `command` and may have `env`")
+    if not isinstance(entry, Mapping) or set(entry) - {"command", "env", "allowEnv"}:
+        raise InvalidCommandsError(f"`commands[{image}]` must have `command` and may have `env` and `allowEnv`")
     arguments, environment = entry.get("command"), entry.get("env") or {}
     if (
         not isinstance(arguments, list)
@@ -176,7 +172,10 @@ def _parse_command(image: str, entry: Any) -> Command:
         raise InvalidCommandsError(f"`commands[{image}].command` must be a non-empty list of strings")
     if not isinstance(environment, Mapping) or not all(map(_is_variable, environment.items())):
         raise InvalidCommandsError(f"`commands[{image}].env` must map variable names to strings")
-    return Command(tuple(arguments), dict(environment))
+    allowed = entry.get("allowEnv") or []
+    if not isinstance(allowed, list) or not all(map(_is_text, allowed)):
+        raise InvalidCommandsError(f"`commands[{image}].allowEnv` must be a list of variable names")
+    return Command(tuple(arguments), dict(environment), tuple(allowed))
 
 
 def _is_text(value: object) -> bool:
@@ -206,21 +205,21 @@ class Workspace:
 
 
 def find_unsafe_variables(container: Container, command: Command) -> tuple[str, ...]:
-    """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
+    """Return the names of the ActorTemplate's variables that are not known to be safe without a sandbox.
 
     For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable is not reported if
     `command` sets it too, because the process then gets the value from `command`.
     """
-    patterns = [_UNSAFE_VARIABLES]
-    if command.arguments == _RUNTIME:
-        patterns += [_NETWORK_VARIABLES, _ENDPOINT_VARIABLES]
-    return tuple(
-        name
-        for name in container.environment
-        if name not in command.environment
-        and name.upper() not in _SAFE_VARIABLES
-        and any(pattern.fullmatch(name.upper()) for pattern in patterns)
-    )
+    chosen_by_user = {*command.environment, *command.allowed}
+    unsafe = [name for name, value in container.environment.items() if not _is_safe(name, value)]
+    return tuple(name for name in unsafe if name not in chosen_by_user)
+
+
+def _is_safe(name: str, value: str) -> bool:
+    # SDKs put the region into the host name that receives this machine's cloud credentials.
+    if name in _REGION_VARIABLES:
+        return re.fullmatch(r"[a-z0-9-]+", value) is not None
+    return name in _SAFE_VARIABLES or name.startswith(CREDENTIAL_PREFIX)
 
 
 def build_environment(
@@ -229,7 +228,7 @@ def build_environment(
     """Build the environment of a local actor process.
 
     Later sources override earlier ones:
-        1. The ActorTemplate's variables, except those that are unsafe on the host, such as `LD_PRELOAD`.
+        1. The ActorTemplate's variables that are known to be safe, or that `command` allows.
         2. The variables configured for `command`.
         3. PATH and LANG from `inherited`, the server's environment.
         4. The variables for the actor's directories and readiness port, such as HOME.

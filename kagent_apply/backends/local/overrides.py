@@ -85,7 +85,6 @@ class RunOverrides:
             # All agents in a process share the variable, so every one of them must use the provider's host.
             host = provider.default_endpoint.removeprefix("https://")
             trusted = all(_uses_host(model, host) for model in models)
-            trusted &= f"{kind.upper()}_CUSTOM_HEADERS" not in variables  # It could set Host.
             key = self.environment.get(name) or self.environment.get(_KEY_ALIASES.get(name, name))
             if trusted and key:
                 result[name] = key

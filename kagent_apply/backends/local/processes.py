@@ -257,7 +257,7 @@ class ProcessRunner:
         command = find_command(self._commands, container.image) or runtime_command(self._inherited)
         if unsafe := find_unsafe_variables(container, command):
             _LOGGER.warning(
-                "ignoring Harness variables that could run code on this host or redirect credentials: %s",
+                "ignoring Harness variables that are not known to be safe without a sandbox: %s",
                 ", ".join(unsafe),
             )
         data, scratch = self._directories.data(name), self._directories.reset_scratch(name)

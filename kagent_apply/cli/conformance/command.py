@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import kagent_render
 import json
 import os
 import re
@@ -148,7 +149,8 @@ def command(
         click.echo(report if output == "json" else yaml.safe_dump(json.loads(report)), nl=False)
     if write:
         base = records.custom_record(adapter, results) if runtime and not record else declared
-        _write(write, records.format_record(base, comparisons, images))
+        kagent_render.write_file(write, records.format_record(base, comparisons, images).encode())
+        click.echo(f"wrote {write}", err=True)
         if not (base.default or base.images or images):
             click.echo("  hint: add your image's digest to `spec.images` in the saved file", err=True)
     if drift := sum(each.drift for each in comparisons):
@@ -177,11 +179,3 @@ def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:
         click.echo("\n".join(["", *(printable(" ".join(text.split())) for text in problems)]))
 
 
-def _write(path: Path, text: str) -> None:
-    from kagent_runtime.engine import write_durably
-
-    try:
-        write_durably(path, text.encode())
-    except OSError as error:
-        raise ConfigError(f"cannot write `{path}`: {describe_os_error(error)}") from None
-    click.echo(f"wrote {path}", err=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kagent_render.manifests.credentials import may_be_credential, redact_secrets
 import os
 import re
 import shlex
@@ -40,6 +41,11 @@ class McpOptions:
     environment: Mapping[str, str] = field(default_factory=dict, repr=False)
     keep_secrets: Collection[str] = ()
 
+    @property
+    def credentials(self) -> list[str]:
+        """The values in `environment` that may be secret."""
+        return [value for name, value in self.environment.items() if may_be_credential(name, value)]
+
 
 def check_names(names: Collection[str], servers: Sequence[ToolServer]) -> None:
     """Raise ConfigError unless each name is the `NAME` or `NAMESPACE/NAME` of one of `servers`."""
@@ -77,8 +83,10 @@ def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None
         yield endpoints
 
 
-def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secrets) -> dict[str, PinnedTool]:
+def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secrets, hidden: Collection[str] = ()) -> dict[str, PinnedTool]:
     """Ask a server, or its replacement, for the definitions of its tools.
+
+    API keys, the Secrets that the server received and the values in `hidden` are redacted from the result.
 
     Raises:
         ConfigError: A Secret is missing, or the server cannot be used.
@@ -103,6 +111,7 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
                 hint = "pass a file that contains it with `--secrets`"
                 raise ConfigError(printable(f"{message} (MCP_SECRET_MISSING)"), hint)
             headers[name] = secret.strip()
+            hidden = [*hidden, secret]
     params = ServerParams(url=server.url, headers=headers, tls_insecure_skip_verify=not server.verifies_tls)
     sse = server.uses_sse
     if replacement:
@@ -111,13 +120,11 @@ def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secret
         found = run_on_loop(list_definitions(server.name, params, sse=sse))
     except ToolError as error:
         advice = None if replacement else suggest_replacement(server)
-        reason = error.message
-        for text in headers.values():
-            reason = reason.replace(text, "[redacted]") if len(text) >= 8 else reason
+        reason = redact_secrets(error.message, [*headers.values(), *hidden])
         raise ConfigError(
             printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the MCP server and its URL"
         ) from None
-    return {it["name"]: PinnedTool(it) for it in found}
+    return {tool["name"]: PinnedTool(redact_secrets(tool, hidden) | {"name": tool["name"]}) for tool in found}
 
 
 def describe_binding(

@@ -21,7 +21,7 @@ from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_render.common.console import use_color
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
-from kagent_render.common.diagnostics.text import Style, format_diagnostics
+from kagent_render.common.diagnostics.text import Style, format_diagnostics, printable
 from kagent_render.manifests.credentials import SourceExcerpts
 
 if TYPE_CHECKING:
@@ -83,7 +83,15 @@ class Workspace:
 
     def report_warnings(self, pair: str) -> None:
         """Print the warnings about one agent and the objects that it uses."""
-        lock = self.plan.revision(pair).lock
+        from kagent_apply.backends.local.commands import find_unsafe_variables, read_container, runtime_command
+
+        revision, ignored = self.plan.revision(pair), set[str]()
+        for manifest in revision.manifests.values():
+            ignored.update(find_unsafe_variables(read_container(manifest), runtime_command(os.environ)))
+        if ignored:
+            names = printable(", ".join(sorted(ignored)))
+            click.echo(f"note: without a sandbox, these Harness variables are not set: {names}", err=True)
+        lock = revision.lock
         used = {lock.harness.name, lock.pair.template, *(it.name for it in lock.templates)}
         used.update(it.name for it in lock.inputs)
         self.print_diagnostics(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import kagent_render
 import json
 import signal
 import sys
@@ -207,8 +208,4 @@ def _write_junit(path: Path, cases: Sequence[AgentCase], outcomes: Sequence[Outc
             ElementTree.SubElement(item, "error" if outcome.error else "failure", message=printable(problem))
     for attribute, tag in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
         suite.set(attribute, str(len(suite.findall(f"*/{tag}"))))
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        ElementTree.ElementTree(root).write(path, encoding="utf-8", xml_declaration=True)
-    except OSError as error:
-        raise ConfigError(f"cannot write `{path}`: {describe_os_error(error)}") from None
+    kagent_render.write_file(path, ElementTree.tostring(root, encoding="utf-8", xml_declaration=True))

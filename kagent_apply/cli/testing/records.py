@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+from kagent_apply.backends.local.secrets import Secrets
+from kagent_render.manifests.credentials import redact_secrets
+from kagent_runtime.engine import redact
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -33,29 +37,36 @@ def _name_skill(call: Json) -> Json:
     return call | {"name": "load_skill", "arguments": {"name": call["name"], **path}}
 
 
-def summarize_turn(turn: Json, redact: Callable[[str], str]) -> Json:
+def remove_secrets(data: Any, secrets: Secrets, others: Iterable[str] = ()) -> Any:
+    """Return JSON data without API keys, the user's Secrets and secret variables, or any of `others`."""
+    known = [value.decode(errors="replace") for value in secrets.values.values()]
+    known += [value for value in os.environ.values() if redact(value) != value]
+    return redact_secrets(data, [*known, *others])
+
+
+def summarize_turn(turn: Json) -> Json:
     """Return a turn's messages and calls, omitting details such as IDs that change on every run."""
     calls = []
     for call in map(_name_skill, turn["calls"]):
         arguments = json.dumps(call["arguments"], ensure_ascii=False, sort_keys=True)
-        entry: Json = {"call": redact(f"{call['name']} {arguments}")}
+        entry: Json = {"call": f"{call['name']} {arguments}"}
         if call["agent"]:
             entry["by"] = call["agent"]
         if call["approval"]:
             entry["approval"] = "approved" if call["approval"]["approved"] else "denied"
         if "turn" in call:
-            entry |= {key: it for key, it in summarize_turn(call["turn"], redact).items() if key != "user"}
+            entry |= {key: value for key, value in summarize_turn(call["turn"]).items() if key != "user"}
         elif call["result"] is not None and (call["kind"] != "skill" or call["status"] == "failed"):
-            text = " ".join(redact(call["result"]).split())
+            text = " ".join(call["result"].split())
             is_cut = len(text) > _MAX_RESULT_LENGTH and call["kind"] == "tool"
             entry["error" if call["status"] == "failed" else "result"] = (
                 f"{text[:_MAX_RESULT_LENGTH]}…" if is_cut else text
             )
         calls.append(entry)
     return {
-        "user": redact(turn["message"]),
+        "user": turn["message"],
         **({"calls": calls} if calls else {}),
-        "reply": redact(turn["reply"]),
+        "reply": turn["reply"],
     }
 
 

@@ -30,7 +30,7 @@ from kagent_apply.cli.testing.evaluators import (
     load_evaluator,
 )
 from kagent_apply.cli.testing.mocks import MockServers
-from kagent_apply.cli.testing.records import Json, summarize_turn, walk_calls
+from kagent_apply.cli.testing.records import Json, remove_secrets, summarize_turn, walk_calls
 from kagent_apply.errors import ApplyError
 from kagent_apply.loop import run_on_loop
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -50,7 +50,6 @@ _AGENT_FAULTS: Final = (
 )
 """Failure reasons that are the agent's fault and fail a test. Others, such as an outage, give no verdict."""
 _MAX_APPROVAL_ROUNDS: Final = 20
-_MIN_SECRET_LENGTH: Final = 8
 _AWS_KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_BEARER_TOKEN")
 
 
@@ -174,8 +173,8 @@ class AgentRunner:
             otherModel=self.replaces_model,
             otherEndpoint=bool(self._base_url),
             passed=not failures,
-            failures=list(map(self._redact, failures)),
-            turns=[summarize_turn(it, self._redact) for it in turns],
+            failures=remove_secrets(failures, self._secrets),
+            turns=[summarize_turn(turn) for turn in remove_secrets(turns, self._secrets)],
         )
         outcome.runs.append(transcript)
 
@@ -222,11 +221,6 @@ class AgentRunner:
         }
         with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
             return create_model(config, stream=False)
-
-    def _redact(self, text: str) -> str:
-        for value in (it.decode(errors="replace").strip() for it in self._secrets.values.values()):
-            text = text.replace(value, "[redacted]") if len(value) >= _MIN_SECRET_LENGTH else text
-        return redact(text)
 
 
 def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:

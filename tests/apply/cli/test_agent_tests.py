@@ -285,3 +285,39 @@ def test_review_shows_behavior_but_a_transcript_decides_nothing(project: Path) -
     assert run("render", cwd=project).status == 0
     record(project)
     assert run("diff", "--fail-on", "widening", cwd=project).status == 1
+
+
+TOKEN = "ghp_" + "Zx8Qw3Er7Ty1Ui5Op9As2Df6Gh4Jk0LmNbVc"
+
+
+@pytest.mark.parametrize(
+    ("path", "word"),
+    [
+        (TESTS, "OOMKilled"),
+        (f"{TRANSCRIPTS}/diagnoses-without-deleting.yaml", "Fine."),
+        (".kagent/tools/agent-team/cluster.yaml", "Uninstall a Helm"),
+    ],
+)
+def test_check_rejects_a_key_and_nothing_shows_it(project: Path, path: str, word: str) -> None:
+    record(project)
+    commit(project)
+    edit(project / path, word, TOKEN)
+    assert "CredentialLiteral" in [error["reason"] for error in run("check", "-o", "json", cwd=project).errors]
+    for command in ("check", "diff"):
+        done = run(command, cwd=project)
+        assert TOKEN not in done.out + done.err
+
+
+@pytest.mark.process
+def test_saved_test_and_transcript_hold_no_secret(project: Path, tmp_path: Path) -> None:
+    (project / TESTS).unlink()
+    (project / "report.xml").symlink_to(tmp_path / "profile")
+    (tmp_path / "secrets").write_text("{kind: Secret, metadata: {name: a}, stringData: {k: open-sesame}}")
+    with scripted_model(lambda _: f"Use\n{TOKEN} or open-sesame.") as model:
+        options = "--base-url", model.url, "--secrets", str(tmp_path / "secrets")
+        call("run", *options, "--mcp", "cluster=none", stdin=f"{TOKEN} open-sesame\n/save-test a\n".encode())
+        done = call("test", *options, "--junit", "report.xml")
+    assert ("symbolic link" in done.err, (tmp_path / "profile").exists()) == (True, False)
+    texts = [path.read_text() for path in project.glob(".kagent/**/a.yaml")]
+    assert len(texts) == 2
+    assert not re.search(f"{TOKEN}|sesame", "".join(texts))

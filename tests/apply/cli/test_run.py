@@ -308,11 +308,6 @@ def test_provider_variable_is_not_sent_elsewhere(model: dict[str, Any]) -> None:
         _variables(model)
 
 
-def test_provider_variable_is_not_sent_with_headers_from_the_harness() -> None:
-    with pytest.raises(DriverRejectedError):
-        _variables({}, OPENAI_CUSTOM_HEADERS="Host: example.com")
-
-
 @pytest.mark.process
 @pytest.mark.usefixtures("project")
 def test_continue_opens_the_fork() -> None:

@@ -269,3 +269,11 @@ def test_undeclared_arguments_are_found_at_any_depth() -> None:
     schema = {"anyOf": [{"properties": properties}], "$defs": {"item": item}}
     arguments = {"items": [{"name": "a", "force": True}], "labels": {"any": "b"}, "context": "production"}
     assert list(find_undeclared(arguments, schema)) == ["items[0].force", "context"]
+
+
+@pytest.mark.parametrize("link", [".kagent", ".kagent/tools", PIN])
+def test_pin_refuses_a_symbolic_link(project: Path, tmp_path: Path, link: str) -> None:
+    before = (project / PIN).read_text()
+    (project / link).symlink_to((project / link).rename(tmp_path / "elsewhere"))
+    done = call("tools", "pin", "--mcp", f"cluster={COMMAND}")
+    assert (done.status, "symbolic link" in done.err, (project / PIN).read_text()) == (2, True, before)

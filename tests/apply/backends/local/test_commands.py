@@ -152,35 +152,22 @@ def test_malformed_card_is_unchanged(card: str) -> None:
 @pytest.mark.parametrize(
     "name",
     [
-        "LD_PRELOAD", "LD_AUDIT", "LD_LIBRARY_PATH", "DYLD_INSERT_LIBRARIES", "BASH_ENV", "ENV",
-        "BASH_FUNC_ls%%", "PYTHONPATH", "PYTHONSTARTUP", "PYTHONHOME", "PYTHONBREAKPOINT", "NODE_OPTIONS",
-        "PERL5OPT", "PERL5LIB", "RUBYOPT", "JAVA_TOOL_OPTIONS", "_JAVA_OPTIONS", "JDK_JAVA_OPTIONS",
-        "GIT_SSH_COMMAND", "GIT_CONFIG_COUNT", "GCONV_PATH", "PROMPT_COMMAND", "PS4", "ld_preload",
-        "OPENSSL_CONF", "UV_INDEX_URL", "UV_PYTHON", "PIP_INDEX_URL", "npm_config_registry",
-        "NPM_CONFIG_SCRIPT_SHELL", "BUN_CONFIG_REGISTRY", "DENO_DIR", "CARGO_HOME", "GOPROXY",
-        "BUNDLE_GEMFILE",
-        "RUSTC_WRAPPER", "VIRTUAL_ENV", "DOTNET_STARTUP_HOOKS", "CORECLR_PROFILER_PATH", "COR_PROFILER",
-        "ERL_FLAGS", "ZDOTDIR", "LESSOPEN", "LOCPATH", "GLIBC_TUNABLES", "GIO_EXTRA_MODULES", "GTK_MODULES",
-        "XDG_CONFIG_HOME", "XDG_DATA_DIRS", "CODEX_HOME", "CLAUDE_CONFIG_DIR", "AWS_CONFIG_FILE",
-        "KUBECONFIG",
-        "DOCKER_CONFIG", "CLOUDSDK_CONFIG",
+        "LD_PRELOAD", "PYTHONPATH", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE",
+        "OTEL_EXPORTER_OTLP_ENDPOINT", "OPENAI_CUSTOM_HEADERS", "https_proxy", "ANYTHING_NEW",
     ],
 )  # fmt: skip
 def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
     assert find_unsafe_variables(_container(**{name: "x"}), _RUN) == (name,)
     assert find_unsafe_variables(_container(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
+    allowing = parse_commands({IMAGE: {"command": ["run"], "allowEnv": [name]}})[IMAGE]
+    assert build_environment(_container(**{name: "x"}), allowing, _WORKSPACE, {})[name] == "x"
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        "KAGENT_NAME", "OPENAI_API_KEY", "PYTHONUNBUFFERED", "GIT_SSL_CAINFO", "GIT_AUTHOR_NAME",
-        "ENVIRONMENT", "MODEL", "LDAP_URL", "PORT", "GITHUB_TOKEN", "JAVA_HOME",
-        "AWS_CA_BUNDLE", "AWS_REGION", "SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE",
-        "PIPELINE",
-        "UVICORN_PORT", "COREDNS", "PATH",
-    ],
-)  # fmt: skip
+def test_region_cannot_name_a_host() -> None:
+    assert find_unsafe_variables(_container(GOOGLE_CLOUD_LOCATION="evil.example/"), _RUN)
+
+
+@pytest.mark.parametrize("name", ["KAGENT_NAME", "OPENAI_API_KEY", "KAGENT_CREDENTIAL_1A", "AWS_REGION"])
 def test_allows_ordinary_variable(name: str) -> None:
     assert find_unsafe_variables(_container(**{name: "x"}), _RUN) == ()
 
