@@ -134,7 +134,6 @@ class Project:
         options: Options | None = None,
         *,
         skills: Mapping[str, Path] | None = None,
-        pinned: bool = False,
     ) -> Plan:
         """Return a plan for running the agents on this machine, as `kagent-apply run` does.
 
@@ -143,13 +142,13 @@ class Project:
         loopback addresses in the URLs of models and MCP servers. The plan cannot be written.
 
         `skills` maps a skill's name to a local directory to use instead of its source. Any other skill that
-        is pinned to this repository is read from the working tree, unless `pinned` is set.
+        is pinned to this repository is read from the working tree.
         """
         config = self._root.config
         if config is None:
             return self.plan(options)
         root = dataclasses.replace(self._root, config=preview_config(config))
-        source = dataclasses.replace(self._source, local_skills=None if pinned else skills or {})
+        source = dataclasses.replace(self._source, local_skills=skills or {})
         return Plan(Project(root, source).plan(options, keep_going=config.locks_only).report, is_preview=True)
 
     def diff(

@@ -273,8 +273,8 @@ class Development:
 
     def save_test(self, instance_id: str, name: str) -> str:
         """Write the conversation as a test case, and return the file's path."""
-        from kagent_apply.cli.testing.records import remove_secrets, save_case
         from kagent_apply.backends.local.secrets import Secrets, read_secrets
+        from kagent_apply.cli.testing.records import remove_secrets, save_case
 
         client, instance = self.session.client, (self.session.instance.namespace, instance_id)
         turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]

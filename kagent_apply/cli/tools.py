@@ -14,7 +14,7 @@ import click
 import kagent_render
 from kagent_apply.cli.preview.servers import McpOptions, check_names, list_tools, open_replacements
 from kagent_apply.cli.run import mcp_options, open_project, secrets_option
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
 from kagent_render.common.console import Command, ExitCode, path_option, print_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import printable

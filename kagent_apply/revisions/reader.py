@@ -180,7 +180,7 @@ class CommitReader:
             return state
         try:
             return self._skills.attach(
-                state, self._trees.directory(listing.tree, location.root) or listing.tree
+                state, self._trees.directory(listing.tree, location.root) or listing.tree, listing.tree
             )
         except RefError:
             raise

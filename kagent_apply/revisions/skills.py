@@ -23,6 +23,8 @@ from kagent_render.common.fs import (
     Listing,
     MemoryFiles,
     ReadError,
+    SkippedEntry,
+    SkipReason,
     check_size,
     is_listed,
 )
@@ -64,10 +66,13 @@ class SkillLoader:
         self._archives: GenerationalCache[str, bytes] = GenerationalCache()
         self._failures: dict[object, RenderError] = {}
 
-    def attach(self, verified: VerifiedRevision, project_tree: str | None) -> VerifiedRevision:
+    def attach(
+        self, verified: VerifiedRevision, project_tree: str | None, top_tree: str | None = None
+    ) -> VerifiedRevision:
         """Return a copy of the revision that includes a ZIP archive of each of its skills.
 
         If `project_tree` is None, there are no vendored copies or project settings, so skills are downloaded.
+        `top_tree` is the whole commit. A skill in it is used if its files match the lock.
 
         Raise RenderError if a skill is unavailable or does not match its digest in the lock.
         """
@@ -76,7 +81,7 @@ class SkillLoader:
             return verified
         archives = verified.revision.skills
         if any(digest not in archives and digest not in self._archives for digest in digests):
-            archives = self._load(verified, digests, project_tree)
+            archives = self._load(verified, digests, project_tree, top_tree)
         skills = {it: self._archives.get(it, partial(archives.__getitem__, it)) for it in sorted(digests)}
         return replace(verified, revision=replace(verified.revision, skills=skills))
 
@@ -86,18 +91,23 @@ class SkillLoader:
         self._failures.clear()
 
     def _load(
-        self, verified: VerifiedRevision, digests: frozenset[str], tree: str | None
+        self, verified: VerifiedRevision, digests: frozenset[str], tree: str | None, top_tree: str | None
     ) -> dict[str, bytes]:
         lock = read_lock(verified.lock, LOCK)
         assert isinstance(lock, Lock)
         # Without this, the search for a fallback revision would repeat a failed download for every commit.
         sources = str([artifact.source for artifact in lock.artifacts])
         settings = [self._trees.entry(tree, name) for name in (".kagent", CONFIG_FILE) if tree]
-        key = digests, sources, *settings
+        paths = [str(artifact.source.get("path", "")).strip("/") for artifact in lock.artifacts]
+        directories = [self._trees.directory(top_tree, path) for path in paths if top_tree and path]
+        checkout = _TreeFiles(self._trees, top_tree) if tree and top_tree else None
+        key = digests, *directories, sources, *settings
         files = _TreeFiles(self._trees, tree) if tree else _DEFAULT_PROJECT
         if key not in self._failures:
             try:
-                return pack_skills(kagent_render.load_skills(lock, files, repository=self._local))
+                return pack_skills(
+                    kagent_render.load_skills(lock, files, repository=self._local, checkout=checkout)
+                )
             except RenderError as error:
                 self._failures[key] = error
         raise self._failures[key]
@@ -116,6 +126,7 @@ class RepositorySkills:
         self._lister = PairLister(self._trees, root)
         self._loader = SkillLoader(self._trees)
         self._projects: dict[AgentName, str | None] | None = None
+        self._top_tree: str | None = None
 
     def attach(self, verified: VerifiedRevision) -> VerifiedRevision:
         """Return a copy of the revision that includes its skills. Raises RenderError."""
@@ -125,9 +136,10 @@ class RepositorySkills:
             self._projects = {}
             with suppress(RefError, ObjectError):  # The skills can still come from their own sources.
                 listing = self._lister.list_pairs(self._repository.tip())
+                self._top_tree = listing.tree
                 for agent, (location, *_) in listing.locations.items():
                     self._projects[agent] = self._trees.directory(listing.tree, location.root)
-        return self._loader.attach(verified, self._projects.get(verified.revision.agent))
+        return self._loader.attach(verified, self._projects.get(verified.revision.agent), self._top_tree)
 
     def forget(self) -> None:
         """Make the next `attach` read the Git ref again."""
@@ -144,7 +156,7 @@ class _TreeFiles:
     tree: str
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        blobs = {}
+        blobs, links = {}, {}
         top = self.trees.directory(self.tree, directory)
         directories = [(directory, top)] if top else []
         for parent, tree in directories:
@@ -154,10 +166,16 @@ class _TreeFiles:
                     directories.append((path, entry.id))
                 elif entry.is_file and is_listed(path, directory, hidden=hidden, without=without):
                     blobs[path] = entry.id
-            if len(directories) + len(blobs) > MAX_DIRECTORIES:
+                elif entry.is_link:
+                    links[path] = entry.id
+            if len(directories) + len(blobs) + len(links) > MAX_DIRECTORIES:
                 raise ReadError(directory, "contains too many files")
-        self.trees.prefetch(set(blobs.values()))
-        return Listing(tuple(sorted(blobs)))
+        self.trees.prefetch({*blobs.values(), *links.values()})
+        skipped = [
+            SkippedEntry(path, SkipReason.LINK, self.trees.blob(blob).decode(errors="replace"))
+            for path, blob in links.items()
+        ]
+        return Listing(tuple(sorted(blobs)), skipped=tuple(skipped))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         entry = self._entry(path)

@@ -6,13 +6,19 @@ import re
 from contextlib import closing, suppress
 from functools import cached_property
 from pathlib import Path
+from typing import Final
 
+from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.common.errors import RenderError
 from kagent_render.manifests.hub import ArtifactSource, GitSource, Origin
 from kagent_render.manifests.packages.errors import ArchiveError
 from kagent_render.manifests.packages.package import Package
 from kagent_render.sources.git.errors import GitFetchError, ObjectError
 from kagent_render.sources.git.objects import is_object_id
+
+REF_COMMENT: Final = re.compile(r"\s#\s*(?:(?:branch|tag|ref|frozen)[:=\s]\s*)?([\w.+/@-]+)\s*(?:\s#.*)?$")
+"""Matches the comments `# main`, `# tag: v1.2` and `# main # any remark`."""
+_USUAL_BRANCHES: Final = ("main", "master")
 
 
 class OwnRepository:
@@ -28,7 +34,9 @@ class OwnRepository:
 
     def has_remote(self, origin: Origin) -> bool:
         """Return whether a source's URL matches one of the repository's remotes, over HTTPS or SSH."""
-        return isinstance(origin, GitSource) and _normalize(origin.url) in self._remotes
+        return isinstance(origin, GitSource) and _normalize(origin.url) in map(
+            _normalize, self._remotes.values()
+        )
 
     def read(self, source: ArtifactSource) -> Package | None:
         """Return an artifact's files from the local Git repository, or None if they must be downloaded."""
@@ -44,12 +52,67 @@ class OwnRepository:
             return package if package.files else None
         return None
 
-    def unpushed_tip(self, branch: str) -> str | None:
-        """Return the last commit of a local branch, or None if that commit has already been pushed."""
+    def url(self) -> str:
+        """Return the HTTP URL of the main remote, without credentials, or "" if it has none."""
+        address = self._remotes.get("remote.origin.url") or next(iter(self._remotes.values()), "")
+        if is_ssh_address(address):
+            location = re.sub(r"^ssh://([^/]*?)(:\d+)?/", r"\1:", address).rpartition("@")[2]
+            return "https://" + re.sub(":/?", "/", location, count=1)
+        return re.sub(r"://.*@", "://", address) if re.match("https?://", address) else ""
+
+    def default_branch(self) -> str:
+        """Return the branch that pull requests are merged into, as far as this clone knows."""
+        remote = self._git("symbolic-ref", "--short", "refs/remotes/origin/HEAD").removeprefix("origin/")
+        usual = next(filter(self._branch_refs, _USUAL_BRANCHES), "")
+        return remote or usual or self._git("branch", "--show-current") or "main"
+
+    def commit_to_pin(self, ref: str, directory: str) -> str:
+        """Return the checked-out commit for a skill that follows the branch `ref`.
+
+        A pull request can then pin its own edit. The result is empty if the server must be asked, because
+        `ref` is a tag or the skill's `directory` is not checked out.
+        """
+        is_branch = ref in (*_USUAL_BRANCHES, "HEAD") or self._branch_refs(ref)
+        has_skill = self._git("cat-file", "-t", f"HEAD:{directory}")
+        return self._git("rev-parse", "HEAD") if is_branch and has_skill else ""
+
+    def branch_contains(self, branch: str, commit: str) -> bool | None:
+        """Return whether a branch or tag contains a commit, or None if this clone lacks the history."""
+        refs = self._branch_refs(branch) or self._git("tag", "--list", "--", branch).split()
+        if any(self._git("merge-base", "--", commit, ref) == commit for ref in refs):
+            return True
+        return False if refs and self._git("rev-parse", "--is-shallow-repository") == "false" else None
+
+    def has_uncommitted(self, directory: str) -> bool:
+        """Return whether a directory has files that differ from the checked-out commit."""
+        return bool(self._git("status", "--porcelain", "--untracked-files", "--", directory or "."))
+
+    def select_publishable(self, directory: str, paths: set[str]) -> set[str]:
+        """Return those of `paths`, which are in `directory`, that are tracked or meant to be committed.
+
+        An ignored file, or a new hidden one such as `.env`, is private, and must not reach a model.
+        """
+        if self._path is None:
+            return paths
+        listing = self._git("ls-files", "-tzco", "--exclude-standard", "--", directory or ".")
+        publishable = set()
+        for line in listing.split("\0"):
+            state, _, path = line.partition(" ")
+            if state != "?" or "/." not in f"/{path.removeprefix(directory)}":
+                publishable.add(path)
+        return paths & publishable
+
+    def _branch_refs(self, branch: str) -> list[str]:
+        patterns = f"refs/heads/{branch}", f"refs/remotes/*/{branch}"
+        return self._git("for-each-ref", "--format=%(refname)", *patterns).split()
+
+    def _git(self, *arguments: str) -> str:
+        """Return the output of a Git command, or "" if it fails."""
         from kagent_render.sources.git.command import GitRunner
 
-        arguments = "rev-list", "-1", f"refs/heads/{branch}", "--not", "--remotes", "--"
-        return (GitRunner(self._path).run(*arguments, accept=None).text or None) if self._path else None
+        with suppress(RenderError, ValueError):
+            return GitRunner(self._path).run("--literal-pathspecs", *arguments).text if self._path else ""
+        return ""
 
     def _has_commit(self, commit: str) -> bool:
         from kagent_render.sources.git.local import open_objects
@@ -60,15 +123,9 @@ class OwnRepository:
         return self._commits.get(commit, False)
 
     @cached_property
-    def _remotes(self) -> set[str]:
-        from kagent_render.sources.git.command import GitRunner
-
-        if self._path is None:
-            return set()
-        with suppress(RenderError):
-            found = GitRunner(self._path).run("config", "--get-regexp", r"^remote\..*\.url$", accept=None)
-            return {_normalize(line.partition(" ")[2]) for line in found.text.splitlines()}
-        return set()
+    def _remotes(self) -> dict[str, str]:
+        lines = self._git("config", "--get-regexp", r"^remote\..*\.url$").splitlines()
+        return dict(line.partition(" ")[::2] for line in lines)
 
 
 def _normalize(url: str) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from kagent_render.pipeline.disk import write_file
 import os
 import posixpath
 import shlex
@@ -26,6 +25,7 @@ from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.migrate.adopt import Survey, check_not_deployed, propose_config, survey_directory
+from kagent_render.pipeline.disk import write_file
 from kagent_render.pipeline.results import RootReport
 
 TARGETS = {
@@ -155,5 +155,3 @@ def _prompt_for_target(default: str) -> str:
         click.echo(f"  {name}\n{description}", err=True)
     answer: str = click.prompt("target", default=default, type=click.Choice(names), err=True)
     return answer
-
-

@@ -24,6 +24,7 @@ COMMANDS = {
         "watch": "Render or check again whenever a file changes",
     },
     "Manage skills and images": {
+        "add-skill": "Give an agent a skill from this repository",
         "upgrade": "Pin images and skills to their current versions",
         "vendor": "Copy the referenced artifacts into the repository",
         "verify": "Download every artifact again and compare it with the locks",
@@ -46,6 +47,7 @@ COMMANDS = {
     cls=LazyGroup,
     package="kagent_render.cli",
     sections=COMMANDS,
+    locations={"add-skill": "add_skill:command"},
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 @click.version_option(__version__, "--version", prog_name="kagent-render", message="%(prog)s %(version)s")

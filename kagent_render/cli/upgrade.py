@@ -34,14 +34,20 @@ def command(options: CliOptions, names: tuple[str, ...], dry_run: bool) -> None:
     """Pin images and skills to their current versions, then render and review the result.
 
     An image or OCI skill follows its tag. A Git skill follows the branch or tag in the comment after its
-    commit, such as `# main`. An S3 object moves to its latest version. You can also write just a tag or
+    commit, such as `# main`, but one in this repository moves to the checked-out commit.
+    An S3 object moves to its latest version. You can also write just a tag or
     branch, and this command pins it.
 
     NAME limits the upgrade to a skill, an image, or the pins in one object, such as a Harness.
     """
-    review = None
     with show_progress(options) as progress:
         result = upgrade_projects(options, names, progress, dry_run=dry_run)
+    sys.exit(print_upgrade(result, options))
+
+
+def print_upgrade(result: UpgradeResult, options: CliOptions) -> int:
+    """Print the moved pins and the review, and return the exit code."""
+    review = None
     if options.format == "text":
         _print_result(result, options)
     repository = result.reports[0].root.repository
@@ -55,7 +61,7 @@ def command(options: CliOptions, names: tuple[str, ...], dry_run: bool) -> None:
     elif review:
         color = use_color(options.color_mode, sys.stdout)
         click.echo("\n".join(["", *format_text(review, Style(color))]), color=color)
-    sys.exit(exit_code_for(diagnostic for report in result.reports for diagnostic in report.diagnostics))
+    return exit_code_for(diagnostic for report in result.reports for diagnostic in report.diagnostics)
 
 
 def _describe(update: Update) -> dict[str, Any]:

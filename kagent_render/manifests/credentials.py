@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import replace
-from kagent_render.manifests.objects import walk_fields
 import itertools
 import math
 import re
 import shlex
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
@@ -19,6 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.providers import fields_in_category
 
 # Matches files that may define a Secret, but not files that only refer to one.

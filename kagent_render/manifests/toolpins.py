@@ -3,7 +3,6 @@
 `kagent-apply tools pin` writes these files, and the renderer only reads them. See docs/guides/tools.md.
 """
 
-from kagent_render.manifests.credentials import check_no_keys
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -22,6 +21,7 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
 from kagent_render.manifests.base import Name, StrictModel
+from kagent_render.manifests.credentials import check_no_keys
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
 from kagent_render.manifests.paths import CONFIG_API_VERSION, NAME_PATTERN, NAMESPACE_PATTERN
 from kagent_render.manifests.validation import translate_errors

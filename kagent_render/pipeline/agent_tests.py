@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from kagent_render.manifests.credentials import check_no_keys
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -26,9 +25,12 @@ from kagent_render.manifests.agent_tests import (
     Transcript,
     file_name,
 )
+from kagent_render.manifests.credentials import check_no_keys
+from kagent_render.manifests.packages.package import tree_digest
 from kagent_render.manifests.paths import TEST_DIRECTORY
 from kagent_render.pipeline.disk import write_file
 from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.working_copy import WorkingCopy
 
 _RERUN: Final = "run `kagent-apply test`, and commit the transcripts"
 _FORMAT_HINT: Final = "run `kagent-apply test --schema` to see the format"
@@ -90,6 +92,7 @@ class AgentTests:
     def __init__(self, report: RootReport) -> None:
         self.cases: dict[str, AgentCase] = {}
         self.errors: list[Diagnostic] = []
+        self._working_copy = WorkingCopy(report.root)
         self._leaks: list[Diagnostic] = []
         self._report, self._files, self._names = report, report.root.files, report.names
         listing = self._files.files(TEST_DIRECTORY)
@@ -165,7 +168,7 @@ class AgentTests:
             return
         name = self._names.format(agent.pair)
         lock = agent.build_lock() if agent.build_lock else None
-        view = _describe_model_input(lock) if isinstance(lock, Lock) else None
+        view = _describe_model_input(lock, self._working_copy) if isinstance(lock, Lock) else None
         directory = "/".join([TRANSCRIPT_DIRECTORY, *map(file_name, name.split("/"))])
         for index, spec in enumerate(dataset.cases):
             field, path = ("cases", index), f"{directory}/{file_name(spec.name)}.yaml"
@@ -227,11 +230,13 @@ def _invalid(document: Document, field: FieldPath, message: str, hint: str | Non
     return replace(document.diagnostic(Reason.TEST_INVALID, field, message, hint=hint), object=None)
 
 
-def _describe_model_input(lock: Lock) -> list[str]:
+def _describe_model_input(lock: Lock, working_copy: WorkingCopy) -> list[str]:
     """List the parts of a lock that can change what the agent's models see or answer.
 
     Labels, images, the addresses of MCP servers and other deployment settings are left out.
     """
+    # Tests run a skill's edit before it is pinned, so pinning it must not make their transcripts stale.
+    current = {skill: tree_digest(files) for skill, files in working_copy.read_skills(lock).items()}
     fields = [
         (it.path, name, digest)
         for it in lock.templates
@@ -249,9 +254,9 @@ def _describe_model_input(lock: Lock) -> list[str]:
         *((it.digest, sorted(it.used_by)) for it in lock.inputs if it.kind in kinds),
         *((it.server, it.digest, sorted(it.used_by)) for it in lock.pins),
         *(
-            (it.path, it.name, it.digest or dict(each.source))
-            for each in lock.artifacts
-            for it in each.skills
+            (skill.path, skill.name, current.get(skill) or skill.digest or dict(artifact.source))
+            for artifact in lock.artifacts
+            for skill in artifact.skills
         ),
     ]
     return sorted(json.dumps(it, sort_keys=True) for it in parts)

@@ -174,8 +174,14 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         from kagent_render.pipeline.working_copy import check_working_copies
 
         unread = [*unread, *check_working_copies(root, preparation)]
+    unmerged: list[Diagnostic] = []
+    if config.locks_only and root.repository and (preparation.packages or preparation.v0_agents):
+        from kagent_render.pipeline.working_copy import check_followed_branches
+
+        unmerged += check_followed_branches(root, preparation)
     diagnostics = deduplicate(
         [
+            *unmerged,  # As an error of `--strict`, this would block the merge that resolves it.
             *escalate_warnings(unread, strict=options.strict),
             *check_overlays(sources.kustomizations, config, preparation),
             *preparation.diagnostics,

@@ -6,7 +6,6 @@ symlink cannot redirect a write outside the output directory.
 
 from __future__ import annotations
 
-from kagent_render.sources.git.repository import find_work_tree_root
 import errno
 import fcntl
 import os
@@ -19,6 +18,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
+from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
 from kagent_render.compiler.output.layout import (
     MAX_OUTPUT_DEPTH,
@@ -26,6 +26,7 @@ from kagent_render.compiler.output.layout import (
     temporary_path,
     temporary_target,
 )
+from kagent_render.sources.git.repository import find_work_tree_root
 
 _DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -388,7 +389,9 @@ def write_file(path: Path, data: bytes | None, *, project: Path | None = None) -
             else:
                 write_files({name: data}, [name], directory)
     except OutputError as error:
-        raise OutputError(str(path), error.problem, error.hint) from None
+        raise RenderError(
+            f"cannot write `{os.path.relpath(path)}`, which {error.problem}", error.hint
+        ) from None
 
 
 def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:

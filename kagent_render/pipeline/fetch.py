@@ -6,7 +6,7 @@ import dataclasses
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from kagent_render.artifacts.cache import DiskCache
@@ -28,6 +28,7 @@ from kagent_render.manifests.source_identity import format_source, identity_key,
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
+from kagent_render.pipeline.working_copy import WorkingCopy
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 
 SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
 
+_UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _ARTIFACTS_SECTION = b"\n  artifacts:\n"
 """A lock without this text has no artifacts and does not need to be parsed."""
@@ -54,11 +56,14 @@ def fetch_packages(
     If `options.refresh` is set, as in `kagent-render verify`, its result is an error instead.
     """
     outcomes = fetch_artifacts(root, config, options, sources, progress)
-    unavailable = {
-        source: outcome
-        for source, outcome in outcomes.items()
-        if not isinstance(outcome, Package) and outcome.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE
-    }
+    own, unavailable = OwnRepository(root.repository), {}
+    for source, outcome in outcomes.items():
+        if isinstance(outcome, Package):
+            continue
+        # After a squash merge and another edit, the pinned version of the project's own skill may be gone.
+        is_gone = outcome.reason in _UNREACHABLE and own.has_remote(source.origin)
+        if is_gone or outcome.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE:
+            unavailable[source] = outcome
     if options.refresh or not unavailable:
         return outcomes
     return {**outcomes, **_fall_back_to_locks(root, config, unavailable)}
@@ -75,7 +80,7 @@ def fetch_artifacts(
 ) -> Mapping[ArtifactSource, Package | ArtifactError]:
     """Return the files of each artifact, or the error that prevented fetching it.
 
-    The vendored store is tried first, then the cache, then the network. If
+    The vendored store is tried first, then the project's repository, the cache and the network. If
     `options.downloads_everything` is set, each artifact is downloaded and any vendored copy is compared
     with the download.
     """
@@ -88,12 +93,22 @@ def fetch_artifacts(
     except ArtifactError as failure:
         return dict.fromkeys(sources, failure)
     context = build_fetch_context(root, config, options, store, progress)
-    if skip_vendored:  # A local commit does not show that some other server has it.
-        own, read = OwnRepository(root.repository), context.read_local
-        context = dataclasses.replace(
-            context, read_local=lambda it: read(it) if own.has_remote(it.origin) else None
-        )
-    outcomes = resolve_sources(sources, context)
+    own, working_copy = OwnRepository(root.repository), WorkingCopy(root)
+    read_locks = cache(partial(_read_root_selections, root, config))
+
+    def list_locked(source: ArtifactSource) -> Iterator[PinnedSelection]:
+        yield from read_locks().get(source_key(source), ())
+
+    def read_local(source: ArtifactSource) -> Package | None:
+        # A local commit does not show that some other server has it, and a lock can be forged.
+        if skip_vendored:
+            return context.read_local(source) if own.has_remote(source.origin) else None
+        # `verify` downloads whatever the cluster would download.
+        if options.downloads_everything and (config.locks_only or not own.has_remote(source.origin)):
+            return None
+        return context.read_local(source) or working_copy.read_locked(source, list_locked(source))
+
+    outcomes = resolve_sources(sources, dataclasses.replace(context, read_local=read_local))
     return verify_against_store(store, outcomes) if options.downloads_everything else outcomes
 
 
@@ -200,7 +215,7 @@ def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSele
     """Return the selected skills and digests that the locks record for each artifact, by `source_key`."""
     by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
     for artifact in (artifact for output in outputs for artifact in _locked_artifacts(output)):
-        key, selection = identity_key(dict(artifact.source)), _to_selection(artifact)
+        key, selection = identity_key(dict(artifact.source)), to_selection(artifact)
         if selection not in by_source[key]:
             by_source[key].append(selection)
     return {key: tuple(selections) for key, selections in by_source.items()}
@@ -217,7 +232,8 @@ def _locked_artifacts(output: OutputReader) -> Iterator[LockedArtifact]:
             yield from (it for it in lock.artifacts if it.tree_digest)  # `kagent/v0` downloads nothing
 
 
-def _to_selection(artifact: LockedArtifact) -> PinnedSelection:
+def to_selection(artifact: LockedArtifact) -> PinnedSelection:
+    """Return the digests that a lock records for an artifact."""
     manifest = artifact.manifest
     return PinnedSelection(
         artifact.tree_digest,

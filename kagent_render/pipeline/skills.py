@@ -15,15 +15,20 @@ from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.manifests.toolpins import pack_definitions
-from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
+from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts, to_selection
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
-from kagent_render.pipeline.working_copy import read_skill_directory
+from kagent_render.pipeline.working_copy import WorkingCopy, read_skill_directory
 from kagent_render.sources.readers import WorkTree
 
 
 def load_skills(
-    lock: Lock, project: Path | Reader, *, repository: Path | None = None, fetched: Packages | None = None
+    lock: Lock,
+    project: Path | Reader,
+    *,
+    repository: Path | None = None,
+    fetched: Packages | None = None,
+    checkout: Reader | None = None,
 ) -> Mapping[str, MemoryFiles]:
     """Return the verified files of a lock's skills and pinned tool definitions, keyed by digest.
 
@@ -33,6 +38,7 @@ def load_skills(
         lock: The lock of a revision from `load_revision`.
         project: The directory that contains `kagent-render.yaml`, or a reader for it.
         repository: A local Git repository. Commits that it contains are not downloaded.
+        checkout: The files of the whole repository. A skill there that matches the lock is not downloaded.
         fetched: Artifacts that need not be read again.
 
     Raises:
@@ -49,8 +55,13 @@ def load_skills(
     if len(sources) != len(lock.artifacts):
         raise RenderError("the lock contains an invalid artifact source", "render the agent again")
     directory = project if isinstance(project, Path) else Path()
-    root = Root(directory, "", files, files, files, files, repository, "", config, ())
+    root = Root(directory, "", files, files, files, checkout or files, repository, "", config, ())
     known = {source: it for source, it in (fetched or {}).items() if isinstance(it, Package)}
+    for artifact, source in zip(lock.artifacts, sources, strict=True):
+        # An agent and its sub-agents may select different skills of one plugin.
+        selections = [to_selection(other) for other in lock.artifacts if other.source == artifact.source]
+        if source not in known and (local := WorkingCopy(root).read_locked(source, selections)):
+            known[source] = local
     missing = [source for source in sources if source not in known]
     packages = {**known, **fetch_artifacts(root, config, RunOptions(directory), missing, no_progress)}
 

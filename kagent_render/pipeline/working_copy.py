@@ -1,26 +1,41 @@
-"""Find or use local edits to skills that are pinned to a commit of the project's own repository."""
+"""Work with skills in the project's own repository, whose files may differ from their pinned commit."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+import posixpath
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
-from kagent_render.artifacts.own_repository import OwnRepository
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.artifacts.archive.tree import FileTree, parse_entry_path
+from kagent_render.artifacts.own_repository import REF_COMMENT, OwnRepository
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import Reader, ReadError
+from kagent_render.common.net import SizeLimits
+from kagent_render.compiler.lock.model import Lock, LockedSkill
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.preview import map_templates
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.usage import collect_templates
+from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Inventory, Skill
-from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
-from kagent_render.manifests.packages.plugin import skill_directory
+from kagent_render.manifests.packages.errors import ArchiveError
+from kagent_render.manifests.packages.package import (
+    LockedContent,
+    Package,
+    PackageFile,
+    PinnedSelection,
+    tree_digest,
+)
+from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin_files, skill_directory
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
+from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.roots import Root
+from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.readers import WorkTree
 
 
@@ -33,7 +48,12 @@ def read_skill_directory(name: str, directory: Path) -> Package:
     reader = WorkTree(directory)
     try:
         reader.read(SKILL_FILE)
-        package = _read_files(reader, "")
+        listing = reader.files()
+        if listing.unreadable:
+            raise listing.unreadable[0]
+        package = Package(
+            {path: _read_file(reader, path) for path in listing.paths if "/." not in f"/{path}"}
+        )
     except ReadError as error:
         hint = f"pass the path of the directory that contains `{SKILL_FILE}`"
         raise RenderError(f"cannot read the skill in `{directory}`: {error}", hint) from None
@@ -42,26 +62,95 @@ def read_skill_directory(name: str, directory: Path) -> Package:
     return package
 
 
-def _read_files(reader: Reader, directory: str) -> Package:
-    listing, start = reader.files(directory), len(directory) + bool(directory)
-    if listing.unreadable:
-        raise listing.unreadable[0]
-    paths = (path for path in listing.paths if not _is_hidden(path[start:]))
-    return Package({it[start:]: PackageFile(reader.read(it), reader.mode(it) == 0o755) for it in paths})
-
-
-def _is_hidden(path: str) -> bool:
-    return "/." in f"/{path}"
+def _read_file(reader: Reader, path: str) -> PackageFile:
+    return PackageFile(reader.read(path), reader.mode(path) == 0o755)
 
 
 def _list_skills(template: AgentTemplate) -> Iterator[tuple[str, ArtifactSource, str]]:
     """Yield the name, artifact and directory within that artifact of each skill that a template uses."""
-    yield from ((skill.name, skill.source, "") for skill in template.skills)
-    yield from ((name, it.source, skill_directory(name)) for it in template.plugins for name in it.skills)
+    for skill in template.skills:
+        yield skill.name, skill.source, ""
+    for plugin in template.plugins:
+        yield from ((name, plugin.source, skill_directory(name)) for name in plugin.skills)
 
 
-def _join(source: ArtifactSource, inner: str) -> str:
-    return "/".join(part for part in f"{source.path}/{inner}".split("/") if part not in ("", "."))
+def _join(*paths: str) -> str:
+    return "/".join(part for part in "/".join(paths).split("/") if part not in ("", "."))
+
+
+class WorkingCopy:
+    """Reads skills from the same version of the repository as a project: the working tree or a commit.
+
+    Attributes:
+        problems: Why a directory that was read is unusable, such as a dangling link, by its path.
+    """
+
+    def __init__(self, root: Root) -> None:
+        self._files, self._own = root.repository_files, OwnRepository(root.repository)
+        self.problems: dict[str, str] = {}
+        self._read = cache(self._read_directory)
+
+    def read_skill(self, source: ArtifactSource, inner: str) -> Package | None:
+        """Return the current files of a skill, or None if it is not a skill of this repository.
+
+        `inner` is the skill's directory in a plugin, or empty if `source` is a single skill.
+        """
+        if not self._files.exists(_join(source.path, inner, SKILL_FILE)):
+            return None
+        package = self._read(_join(source.path)) if self._own.is_source_of(source.origin) else None
+        return package.directory(inner) if package and inner else package
+
+    def read_locked(self, source: ArtifactSource, locked: Iterable[PinnedSelection]) -> Package | None:
+        """Return the files at a Git source's path if they match its digests in the locks, or else None.
+
+        A squash merge discards the pinned commit, and a shallow clone lacks it, but both have these files.
+        """
+        package = self._read(_join(source.path)) if isinstance(source.origin, GitSource) else None
+        if package is None:
+            return None
+        verified: dict[str, PackageFile] = {}
+        for selection in locked:
+            # No digest covers a plugin's other skills, so they may differ from the commit.
+            selected = select_plugin_files(package, selection.skills) if selection.manifest else package
+            if tree_digest(selected) != selection.tree_digest:
+                return None
+            verified.update(selected.files)
+        return Package(verified) if verified else None
+
+    def read_skills(self, lock: Lock) -> dict[LockedSkill, Package]:
+        """Return the current files of those skills of a lock that belong to this repository."""
+        current = {}
+        for artifact in lock.artifacts:
+            source = parse_safe_identity(dict(artifact.source))
+            if source is None or not artifact.tree_digest:  # `kagent/v0` does not read skills.
+                continue
+            for skill in artifact.skills:
+                if files := self.read_skill(source, skill_directory(skill.name) if artifact.manifest else ""):
+                    current[skill] = files
+        return current
+
+    def _read_directory(self, directory: str) -> Package | None:
+        """Read a skill or plugin as a commit would hold it. Return None if there is no usable one."""
+        if not any(self._files.exists(_join(directory, name)) for name in (SKILL_FILE, MANIFEST_FILE)):
+            return None
+        try:
+            listing = self._files.files(directory, hidden=True, without=(".git",))
+            links = {entry.path: entry.target for entry in listing.skipped if entry.target}
+            paths = {*listing.paths, *links}
+            if isinstance(self._files, WorkTree):
+                paths = self._own.select_publishable(directory, paths)
+            tree = FileTree(SizeLimits())
+            for path in sorted(paths):
+                name = parse_entry_path(path.removeprefix(f"{directory}/").encode())
+                if path not in links:
+                    tree.add_file(name, _read_file(self._files, path))
+                # As in a download, a link to a file outside the directory is left out.
+                elif not posixpath.normpath(posixpath.join(name, "..", links[path])).startswith(("..", "/")):
+                    tree.add_symbolic_link(name, links[path].encode(errors="replace"))
+            return tree.to_package()
+        except (ReadError, ArchiveError) as error:
+            self.problems[directory] = error.message
+            return None
 
 
 class LocalSkills:
@@ -75,7 +164,7 @@ class LocalSkills:
     def __init__(self, root: Root, directories: Mapping[str, Path]) -> None:
         self.packages: dict[ArtifactSource, Package] = {}
         self._top, self._directories = root.repository, directories
-        self._own = OwnRepository(root.repository)
+        self._working_copy = WorkingCopy(root)
 
     def apply(self, inventory: Inventory) -> Inventory:
         """Return the project's objects with skills replaced. Raise RenderError for an invalid skill."""
@@ -101,42 +190,82 @@ class LocalSkills:
     def _read(self, name: str, source: ArtifactSource, inner: str) -> Package | None:
         if name in self._directories:
             return read_skill_directory(name, self._directories[name])
-        if self._top and (path := _join(source, inner)) and self._own.is_source_of(source.origin):
-            with suppress(ReadError):
-                package = replace(_read_files(WorkTree(self._top), path), location=str(self._top / path))
-                return package if SKILL_FILE in package.files else None
+        if self._top and (package := self._working_copy.read_skill(source, inner)):
+            return replace(package, location=str(self._top / _join(source.path, inner)))
+        if problem := self._working_copy.problems.get(_join(source.path)):
+            raise RenderError(
+                f"cannot use the skill in `{source.path}`: {problem}", "fix or remove that file"
+            )
         return None
 
 
 def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagnostic]:
     """Warn about each skill whose directory in this repository differs from its pinned commit."""
-    own = OwnRepository(root.repository)
-    for template in collect_templates(it.graph for it in preparation.pairs).values():
+    working_copy = WorkingCopy(root)
+    for template in collect_templates(pair.graph for pair in preparation.pairs).values():
         fields = {source: field for field, source in artifact_fields(template)}
         for name, source, inner in _list_skills(template):
-            package, path = preparation.packages.get(source), _join(source, inner)
-            if not (isinstance(package, Package) and path and root.repository_files.files(path).paths):
+            current = working_copy.read_skill(source, inner)
+            if current is None and _join(source.path) not in working_copy.problems:
                 continue
-            pinned = package.directory(inner) if inner else package
-            changed = _find_changed_file(root.repository_files, path, pinned)
-            if changed and own.is_source_of(source.origin):
-                yield template.document.diagnostic(
-                    Reason.SKILL_PIN_OUTDATED,
-                    (*fields[source], "git", "commit"),
-                    f"`{path}/{changed}` has changed, but the agent still gets the pinned commit's version",
-                    hint=f"to deploy the change, commit it and run `kagent-render upgrade {name}`",
-                    severity=Severity.WARNING,
-                )
+            pinned, digests = preparation.packages.get(source), set()
+            if isinstance(pinned, Package):
+                digests = {tree_digest(pinned.directory(inner) if inner else pinned)}
+            elif isinstance(pinned, LockedContent):
+                digests = {locked.skills[name] for locked in pinned.selections if name in locked.skills}
+            if digests and (current is None or tree_digest(current) not in digests):
+                field = (*fields[source], "git", "commit")
+                yield report_unpinned_edit(template.document, field, _join(source.path, inner), name)
 
 
-def _find_changed_file(reader: Reader, directory: str, pinned: Package) -> str | None:
-    """Return the first file in `directory` that differs from `pinned`, ignoring hidden files and symlinks."""
-    links = tuple(f"{it.path.removeprefix(f'{directory}/')}/" for it in reader.files(directory).skipped)
-    try:
-        files = _read_files(reader, directory).files
-    except ReadError:
-        return None
-    paths = (it for it in sorted({*files, *pinned.files}) if not _is_hidden(it))
-    return next(
-        (it for it in paths if files.get(it) != pinned.files.get(it) and not f"{it}/".startswith(links)), None
+def report_unpinned_edit(document: Document, field: FieldPath, directory: str, name: str) -> Diagnostic:
+    """Return the warning for an edited skill, whose pin is at `field`."""
+    return document.diagnostic(
+        Reason.SKILL_PIN_OUTDATED,
+        field,
+        f"`{directory or '.'}` has changed, but a deployed agent still gets the pinned commit's version",
+        hint=f"to deploy the change, commit it and run `kagent-render upgrade {name}`",
+        severity=Severity.WARNING,
     )
+
+
+def check_followed_branches(root: Root, preparation: Preparation) -> Iterator[Diagnostic]:
+    """Warn about each pinned commit of this repository that is not on the branch that its comment names.
+
+    kagent clones the commit when an agent starts, which can fail once no branch contains the commit.
+    """
+    own = OwnRepository(root.repository)
+    contains = cache(own.branch_contains)
+    for document, field, origin in _list_git_pins(preparation):
+        if not is_object_id(origin.commit) or not own.is_source_of(origin):
+            continue
+        position = document.position(field)
+        lines = root.checkout.peek(root.checkout.to_repository(position.path)).splitlines()
+        comment = REF_COMMENT.search(
+            b"".join(lines[position.line - 1 : position.line]).decode(errors="replace")
+        )
+        branch = comment[1] if comment else own.default_branch()
+        if is_contained := contains(branch, origin.commit):
+            continue
+        problem, severity = f"`{branch}` does not contain it", Severity.WARNING
+        if is_contained is None:
+            problem, severity = f"this clone lacks the history to find it in `{branch}`", Severity.INFO
+        remedy = "run `kagent-render upgrade`" if field[-1] == "commit" else "pin a commit"
+        yield document.diagnostic(
+            Reason.SKILL_COMMIT_NOT_MERGED,
+            field,
+            f"kagent clones this commit, but {problem}",
+            hint=f"merge with a merge commit; after a squash or rebase, {remedy} on `{branch}`",
+            severity=severity,
+        )
+
+
+def _list_git_pins(preparation: Preparation) -> Iterator[tuple[Document, FieldPath, GitSource]]:
+    for template in collect_templates(pair.graph for pair in preparation.pairs).values():
+        for field, source in artifact_fields(template):
+            if isinstance(source.origin, GitSource):
+                yield template.document, (*field, "git", "commit"), source.origin
+    for agent in preparation.v0_agents:
+        for field, _, skill in v0.list_skills(agent.document) if agent.compiled else ():
+            if "gitRefs" in field:
+                yield agent.document, (*field, "ref"), GitSource(str(skill.get("url")), str(skill.get("ref")))

@@ -52,6 +52,7 @@ from kagent_render.review.snapshot import (
     SkillReader,
     add_skill_patches,
     find_orphaned_locks,
+    find_unpinned_edits,
     load_snapshot,
 )
 from kagent_render.review.tolerated import tolerate_old_errors
@@ -312,7 +313,8 @@ class _ReviewBuilder:
             matches, key=lambda it: (not isinstance(it[1], PairRef), str(it[::-1]))
         ):
             kind, earlier = _subject_type(owner), old.get(previous) if previous else None
-            subject = compare_subject(kind, str(owner), path, earlier, new.get(owner), output.get(owner, ()))
+            extra = [*output.get(owner, ()), *find_unpinned_edits(before, after, owner)]
+            subject = compare_subject(kind, str(owner), path, earlier, new.get(owner), extra)
             if subject is None:
                 self.unchanged[kind] += 1
             elif isinstance(owner, PairRef):

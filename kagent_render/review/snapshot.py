@@ -15,7 +15,7 @@ from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, 
 from kagent_render.compiler.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.lock.io import LockProblem, read_lock
-from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.lock.model import Lock, LockedSkill
 from kagent_render.compiler.lock.staleness import only_renderer_changed
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path, lock_path
 from kagent_render.compiler.prepare import Preparation
@@ -30,6 +30,7 @@ from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.results import AgentResult
 from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
+from kagent_render.pipeline.working_copy import WorkingCopy
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     CONTENT_UNAVAILABLE_NOTE,
@@ -400,6 +401,37 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
     for plugin in template.plugins:
         if name in plugin.skills:
             yield plugin.source, skill_directory(name)
+
+
+def find_unpinned_edits(
+    before: RootSnapshot | None, after: RootSnapshot | None, owner: Owner
+) -> Iterator[Change]:
+    """Yield the edits of an agent's skills that are in the new version's files, but not pinned yet.
+
+    They add to the changes of pinned content and never replace them, because the pin is what runs.
+    """
+    if after is None or all(found.reason is not Reason.SKILL_PIN_OUTDATED for found in after.diagnostics):
+        return
+    earlier = {(skill.path, skill.name): files for skill, files in _read_own_skills(before, owner).items()}
+    for skill, files in _read_own_skills(after, owner).items():
+        patches = compare_skill_files(earlier.get((skill.path, skill.name)), files)
+        if patches and tree_digest(files) != skill.digest:
+            kind, effect = ChangeKind.CHANGED, topics.Effect.WIDENS
+            yield Change(
+                topics.SKILL, skill.path, skill.name, kind, effect, None, None, patches, "not pinned yet"
+            )
+
+
+def _read_own_skills(side: RootSnapshot | None, owner: Owner) -> Mapping[LockedSkill, Package]:
+    for agent in side.run.agents if side and side.run else ():
+        if (
+            side
+            and agent.owner == owner
+            and agent.build_lock
+            and isinstance(lock := agent.build_lock(), Lock)
+        ):
+            return WorkingCopy(side.root).read_skills(lock)
+    return {}
 
 
 def add_skill_patches(

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
+from kagent_render.artifacts.own_repository import REF_COMMENT
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition, format_field
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -33,8 +34,6 @@ _PIN_FIELDS: Final = {
     "Agent": re.compile(rf"spec\.template\.inline\.{_ARTIFACT}"),
 }
 _COMMIT: Final = re.compile(r"[0-9a-fA-F]{40}|[0-9a-fA-F]{64}")
-_REF_COMMENT: Final = re.compile(r"\s#\s*(?:(?:branch|tag|ref|frozen)[:=\s]\s*)?([\w.+/@-]+)\s*(?:\s#.*)?$")
-"""Matches the comments `# main`, `# tag: v1.2` and `# main # any remark`."""
 _BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
 """Matches the text between a key and its value: a colon, an anchor, a block indicator and a quote."""
 _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
@@ -113,9 +112,14 @@ class Pin:
         if self.field[-1] == "versionId":
             bucket, key, endpoint, region = map(self._sibling, ("bucket", "key", "endpoint", "region"))
             return S3Source(bucket, key, "", endpoint or None, region or None)
-        comments = (_REF_COMMENT.search(it.rest_of_line) for it in self.occurrences)
+        comments = (REF_COMMENT.search(it.rest_of_line) for it in self.occurrences)
         ref = next((match[1] for match in comments if match), None) if self.version else self.value
         return GitSource(self._sibling("url"), ref) if ref else None
+
+    @property
+    def directory(self) -> str:
+        """The `path` of a Git source."""
+        return str(get_field(self.document.value, *self.field[:-2], "path") or "").strip("/")
 
     @property
     def names(self) -> set[str]:

@@ -35,6 +35,7 @@ from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.vendor import vendor_roots
+from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.pins import Pin, find_pins
@@ -199,21 +200,28 @@ class _UpdateFinder:
     def _compare(
         self, root: Root, config: RenderConfig, pins: Sequence[Pin]
     ) -> Iterator[Update | Diagnostic]:
-        own = OwnRepository(root.repository)
+        own, checked_out = OwnRepository(root.repository), {}
         for pin in pins:
             if isinstance(ref := pin.tracks, GitSource) and own.is_source_of(GitSource(ref.url, pin.version)):
-                tip = own.unpushed_tip(ref.commit)
-                self._latest |= {(root.directory, ref): tip} if tip else {}
-        self._look_up(root, config, {pin.tracks for pin in pins if pin.tracks})
+                checked_out[id(pin)] = own.commit_to_pin(ref.commit, pin.directory)
+        self._look_up(
+            root, config, {pin.tracks for pin in pins if pin.tracks and not checked_out.get(id(pin))}
+        )
         locked = read_locked_digests(root, config)
         for pin in pins:
             report = partial(pin.document.diagnostic, field=pin.field, sensitive=True)
             current = locked.get(pin.value, "") if pin.is_in_lock else pin.version
             if pin.tracks is None:
                 yield _report_untracked(pin)
-            elif isinstance(latest := self._latest[root.directory, pin.tracks], ArtifactError):
+                continue
+            head = checked_out.get(id(pin))
+            latest = head or self._latest[root.directory, pin.tracks]
+            if head and pin.directory and own.has_uncommitted(pin.directory):
+                name = get_field(pin.document.value, *pin.field[:-3], "name") or pin.document.ref.name
+                yield report_unpinned_edit(pin.document, pin.field, pin.directory, str(name))
+            if isinstance(latest, ArtifactError):
                 yield report(latest.reason, message=latest.message, hint=latest.hint)
-            elif latest == current or self._has_same_content(root, config, pin, latest):
+            elif latest == current or self._can_keep(root, config, pin, latest):
                 continue
             elif pin.occurrences or pin.is_in_lock:
                 yield Update(root, pin, current, latest)
@@ -223,25 +231,28 @@ class _UpdateFinder:
                     Reason.PIN_NOT_UPGRADABLE, message=message, hint=f"set the pin to `{latest}` by hand"
                 )
 
-    def _has_same_content(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
-        """Return whether the skills of a Git pin are the same in another commit.
+    def _can_keep(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
+        """Return whether a Git pin can stay, because its skills are the same in another commit.
 
         Otherwise a skill in the project's own repository would always look outdated, because committing an
         upgrade moves the branch that the skill follows.
         """
         if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
             return False
-        entry = get_field(pin.document.value, *pin.field[:-3])
-        path, names = str(get_field(entry, "source", "path") or ""), get_field(entry, "skills")
+        # kagent clones the commit, so the pin must leave one that a squash merge has discarded.
+        is_merged = partial(OwnRepository(root.repository).branch_contains, pin.tracks.commit)
+        if config.locks_only and is_merged(commit) and is_merged(pin.version.lower()) is False:
+            return False
+        names = get_field(pin.document.value, *pin.field[:-3], "skills")
         sources = [
-            ArtifactSource(GitSource(pin.tracks.url, it.lower()), path.strip("/"))
-            for it in (pin.version, commit)
+            ArtifactSource(GitSource(pin.tracks.url, version.lower()), pin.directory)
+            for version in (pin.version, commit)
         ]
         old, new = (
-            select_plugin_files(it, list(map(str, names)))
-            if isinstance(it, Package) and isinstance(names, list)
-            else it
-            for it in fetch_artifacts(root, config, self._options, sources, self._progress).values()
+            select_plugin_files(package, list(map(str, names)))
+            if isinstance(package, Package) and isinstance(names, list)
+            else package
+            for package in fetch_artifacts(root, config, self._options, sources, self._progress).values()
         )
         return isinstance(old, Package) and isinstance(new, Package) and old.files == new.files
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render import Project
+import kagent_apply
+from kagent_render import Project, RenderError
 from tests.cli.team import edit
 from tests.running import run
 from tests.sources.git_repositories import git
 
-_URL = "https://git.invalid/agents.git"
 _SKILL = "skills/triage/SKILL.md"
 
 
@@ -27,21 +27,16 @@ def _previewed_skill(root: Path, **skills: Path) -> str:
 
 
 @pytest.fixture
-def project(tmp_path: Path) -> Path:
+def project(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
     git(tmp_path, "init", "-q", "-b", "main")
     git(tmp_path, "remote", "add", "origin", "git@git.invalid:agents")
-    run("init", cwd=tmp_path)
+    run("init", "--target", getattr(request, "param", "ateapi/v1"), cwd=tmp_path)
     (tmp_path / _SKILL).parent.mkdir(parents=True)
     (tmp_path / _SKILL).write_text("---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n")
-    skills = "  skills:\n  - name: triage\n    source:\n      path: skills/triage\n"
-    skills += f"      git:\n        url: {_URL}\n"
-    edit(
-        tmp_path / "agents/assistant.yaml",
-        "  systemPrompt:",
-        f"{skills}        commit: main\n  systemPrompt:",
-    )
+    assert "git add skills/triage" in run("add-skill", "skills/triage", cwd=tmp_path).err
     _commit(tmp_path)
-    assert run("upgrade", "triage", cwd=tmp_path).status == 0
+    added = run("add-skill", "skills/triage", cwd=tmp_path)
+    assert added.status == 0, added.err
     _commit(tmp_path)
     return tmp_path
 
@@ -67,3 +62,87 @@ def test_replaced_skill_is_not_downloaded(project: Path) -> None:
     git(project, "remote", "remove", "origin")
     edit(project / "agents/assistant.yaml", git(project, "rev-parse", "HEAD~").strip(), "a" * 40)
     assert "First." in _previewed_skill(project, triage=project / "skills/triage")
+
+
+def _reasons(root: Path, *options: str) -> list[str]:
+    found = run("check", "--no-cache", "-o", "json", *options, cwd=root).json["diagnostics"]
+    return [diagnostic["reason"] for diagnostic in found if diagnostic["severity"] != "info"]
+
+
+def _pin_on_a_branch(root: Path, old: str, new: str) -> None:
+    git(root, "switch", "-qc", "edit")
+    edit(root / _SKILL, old, new)
+    assert "SkillPinOutdated" in run("upgrade", "triage", cwd=root).err
+    assert _reasons(root) == ["SkillPinOutdated"]
+    assert run("diff", "main", cwd=root).out.count(f"+{new}.") == 1
+    _commit(root)
+    assert run("upgrade", "triage", cwd=root).status == 0
+    _commit(root)
+    assert run("diff", "main", "HEAD", cwd=root).out.count(f"+{new}.") == 1
+
+
+def _squash(root: Path) -> None:
+    git(root, "switch", "-q", "main")
+    git(root, "merge", "--squash", "edit")
+    _commit(root)
+    git(root, "branch", "-D", "edit")
+
+
+def test_shallow_clone_of_a_squash_merge_needs_no_server(
+    project: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    (project / "skills/triage/.gitignore").write_text("*.pyc")
+    (project / "skills/triage/link").symlink_to(".gitignore")
+    with pytest.raises(RenderError):  # The link's target is private until Git tracks it.
+        _previewed_skill(project)
+    git(project, "add", "-A")
+    _pin_on_a_branch(project, "First", "Second")
+    _squash(project)
+    clone = tmp_path_factory.mktemp("clone")
+    git(clone, "clone", "-q", "--depth=1", project.as_uri(), ".")
+    (clone / "skills/triage/cache.pyc").touch()
+    assert (_reasons(clone), "Second." in _previewed_skill(clone)) == ([], True)
+    settings = kagent_apply.Settings(
+        repo=str(clone), listen="127.0.0.1:0", state=project / "state", base_url="http://localhost:9"
+    )
+    with kagent_apply.serve(settings) as server, kagent_apply.Client(server.address) as client:
+        client.create("agent-team", harness="python-runtime", template="assistant")
+    git(clone, "remote", "set-url", "origin", "https://git.invalid/agents")
+    assert "nothing to upgrade" in run("upgrade", "triage", cwd=clone).err
+    _pin_on_a_branch(clone, "Second", "Third")
+    assert _reasons(clone) == []
+
+
+@pytest.mark.parametrize("project", ["kagent/v1"], indirect=True)
+def test_commit_that_the_cluster_clones_must_be_on_the_branch(project: Path) -> None:
+    _pin_on_a_branch(project, "First", "Second")
+    _squash(project)
+    assert _reasons(project) == ["SkillCommitNotMerged"]
+    assert run("upgrade", "triage", cwd=project).status == 0
+    assert _reasons(project) == []
+
+
+def test_harmless_files_do_not_hide_a_pinned_commit(project: Path) -> None:
+    _pin_on_a_branch(project, "First", "Evil")
+    edit(project / _SKILL, "Evil", "First")
+    done = run("diff", "main", "--fail-on", "widening", cwd=project)
+    assert (done.status, "+Evil." in done.out) == (1, True)
+
+
+def test_private_files_are_not_part_of_a_skill(project: Path) -> None:
+    (project / ".gitignore").write_text("key.pem")
+    for name in (".env", "key.pem", "new.md"):
+        (project / "skills/triage" / name).touch()
+    plan = Project.open(project).preview()
+    (files,) = plan.skills(plan.pairs[0]).values()
+    assert sorted(files.contents) == ["SKILL.md", "new.md"]
+
+
+def test_failed_addition_changes_nothing(project: Path) -> None:
+    (project / "skills/other").mkdir()
+    (project / "skills/other/SKILL.md").write_text("---\nname: other\ndescription: More.\n---\nText.\n")
+    edit(project / "agents/assistant.yaml", "provider: OpenAI", "provider: Nobody")
+    _commit(project)
+    for arguments in (["skills/other"], ["skills/triage"], ["skills"], ["skills/other", "nobody"]):
+        assert run("add-skill", *arguments, cwd=project).status in (1, 2)
+        assert git(project, "status", "--short") == ""

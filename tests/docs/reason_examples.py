@@ -143,6 +143,15 @@ def _write_long_prompt(root: Path) -> None:
     (root / "agents" / "long.yaml").write_text(_agent("long", prompt="Help. " * 23_334))
 
 
+def _pin_skill_on_a_branch(root: Path) -> None:
+    git(root, "init", "-q", "-b", "main")
+    git(root, "commit", "-qm", "Start", "--allow-empty")
+    git(root, "switch", "-qc", "edit")
+    _commit_and_edit_skill(root)
+    config = "{apiVersion: render.kagent.dev/v1alpha1, kind: RenderConfig, spec: {target: kagent/v1}}"
+    (root / "kagent-render.yaml").write_text(config)
+
+
 def _commit_and_edit_skill(root: Path) -> None:
     for arguments in (("init", "-q"), ("add", "-A"), ("commit", "-qm", "Add a skill")):
         git(root, *arguments)
@@ -160,6 +169,7 @@ def _record_failure(root: Path) -> None:
 _EXTRA_SETUP: Mapping[Reason, Callable[[Path], None]] = {
     Reason.SOURCE_UNREADABLE: _write_large_file,
     Reason.SKILL_PIN_OUTDATED: _commit_and_edit_skill,
+    Reason.SKILL_COMMIT_NOT_MERGED: _pin_skill_on_a_branch,
     Reason.TEST_FAILED: _record_failure,
     Reason.TREE_TOO_LARGE: _write_large_tree,
     Reason.ARTIFACT_DIGEST_MISMATCH: _edit_vendored_content,

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from kagent_render.compiler.assemble import RESERVED_NAMES
-from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
-from kagent_render.manifests.providers import PROVIDERS
 import json
 import re
 import sys
@@ -17,7 +14,10 @@ from typing import Any, Final
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.compiler.assemble import RESERVED_NAMES
+from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
+from kagent_render.manifests.providers import PROVIDERS
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"
 """The variable that tells a process its readiness port. Local processes cannot share one fixed port."""
@@ -161,7 +161,9 @@ def parse_commands(value: Any) -> Commands:
 def _parse_command(image: str, entry: Any) -> Command:
     entry = {"command": entry} if isinstance(entry, list) else entry
     if not isinstance(entry, Mapping) or set(entry) - {"command", "env", "allowEnv"}:
-        raise InvalidCommandsError(f"`commands[{image}]` must have `command` and may have `env` and `allowEnv`")
+        raise InvalidCommandsError(
+            f"`commands[{image}]` must have `command` and may have `env` and `allowEnv`"
+        )
     arguments, environment = entry.get("command"), entry.get("env") or {}
     if (
         not isinstance(arguments, list)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import kagent_render
 import json
 import os
 import re
@@ -15,9 +14,10 @@ import click
 import yaml
 from rich.console import Console
 
+import kagent_render
 from kagent_apply.cli.options import FILE, FORMATS, detect_screen
 from kagent_apply.cli.output import Cell, Screen, format_table
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
 from kagent_render.common.console import (
     Command,
     ExitCode,
@@ -177,5 +177,3 @@ def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:
     problems = [f"{each.capability}: {text}" for each in comparisons if each.drift for text in each.problems]
     if problems:
         click.echo("\n".join(["", *(printable(" ".join(text.split())) for text in problems)]))
-
-

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from kagent_render.manifests.credentials import may_be_credential, redact_secrets
 import os
 import re
 import shlex
@@ -16,6 +15,7 @@ from urllib.parse import urlsplit
 from kagent_apply.errors import ConfigError
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_choices, suggest
+from kagent_render.manifests.credentials import may_be_credential, redact_secrets
 
 if TYPE_CHECKING:
     from kagent_apply.backends.local.overrides import Endpoint
@@ -83,7 +83,9 @@ def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None
         yield endpoints
 
 
-def list_tools(server: ToolServer, replacement: Endpoint | None, secrets: Secrets, hidden: Collection[str] = ()) -> dict[str, PinnedTool]:
+def list_tools(
+    server: ToolServer, replacement: Endpoint | None, secrets: Secrets, hidden: Collection[str] = ()
+) -> dict[str, PinnedTool]:
     """Ask a server, or its replacement, for the definitions of its tools.
 
     API keys, the Secrets that the server received and the values in `hidden` are redacted from the result.

@@ -35,13 +35,12 @@ class Workspace:
     """The working tree of the project at `path`, and the result of compiling it most recently.
 
     `skills` maps skill names to local directories, which replace or add to the agent's skills. `color` is the
-    value of `--color`. With `pinned`, skills are not read from the working tree.
+    value of `--color`.
     """
 
     path: Path
     skills: Mapping[str, Path] = field(default_factory=dict)
     color: str = "auto"
-    pinned: bool = False
     plan: Plan = field(init=False)
     _stamps: Mapping[Path, object] = field(init=False)
 
@@ -50,7 +49,7 @@ class Workspace:
 
     def compile(self) -> None:
         """Compile the project again. Raise RenderError if the project or a skill cannot be read."""
-        self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills, pinned=self.pinned)
+        self.plan = kagent_render.Project.open(self.path).preview(skills=self.skills)
         self._stamps = self._read_stamps()
 
     def has_edits(self) -> bool:
@@ -83,7 +82,11 @@ class Workspace:
 
     def report_warnings(self, pair: str) -> None:
         """Print the warnings about one agent and the objects that it uses."""
-        from kagent_apply.backends.local.commands import find_unsafe_variables, read_container, runtime_command
+        from kagent_apply.backends.local.commands import (
+            find_unsafe_variables,
+            read_container,
+            runtime_command,
+        )
 
         revision, ignored = self.plan.revision(pair), set[str]()
         for manifest in revision.manifests.values():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import kagent_render
 import json
 import signal
 import sys
@@ -14,12 +13,14 @@ from xml.etree import ElementTree
 
 import click
 
+import kagent_render
 from kagent_apply.cli.names import choose_agent
 from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.cli.run import model_options, open_project, secrets_option
-from kagent_apply.errors import ApplyError, ConfigError, RequestError, describe_os_error
+from kagent_apply.errors import ApplyError, ConfigError, RequestError
 from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 
@@ -74,7 +75,7 @@ def command(
         return
     project = open_project(path)
     checked = project.check()
-    tests, workspace = checked.tests, Workspace(project.path, color=color, pinned=True)
+    tests, workspace = checked.tests, Workspace(project.path, color=color)
     _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
     chosen = {choose_agent(it, [str(each.pair) for each in checked.pairs]) for it in agents}
     cases = [it for it in tests.cases.values() if it.pair in chosen or not chosen]
@@ -83,6 +84,9 @@ def command(
             "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
         )
     _exit_on(workspace, () if all(it.digest for it in cases) else checked.diagnostics)
+    workspace.print_diagnostics(
+        [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
+    )
     runners = {}
     for pair in dict.fromkeys(it.pair for it in cases):
         if (local := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)) is None:

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import os
-from kagent_apply.backends.local.secrets import Secrets
-from kagent_render.manifests.credentials import redact_secrets
-from kagent_runtime.engine import redact
 import json
+import os
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 import kagent_render
+from kagent_apply.backends.local.secrets import Secrets
 from kagent_apply.errors import ConfigError
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.manifests.agent_tests import Transcript, file_name
+from kagent_render.manifests.credentials import redact_secrets
 from kagent_render.manifests.paths import TEST_DIRECTORY
+from kagent_runtime.engine import redact
 
 Json = dict[str, Any]
 

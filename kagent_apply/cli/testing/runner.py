@@ -38,7 +38,7 @@ from kagent_render.common.diagnostics.wording import suggest
 from kagent_render.manifests.agent_tests import CaseInputs, Transcript
 from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.config import CONFIG_VARIABLE, parse_config
-from kagent_runtime.engine import TurnError, redact
+from kagent_runtime.engine import TurnError
 from kagent_runtime.python.models import create_model
 
 if TYPE_CHECKING:

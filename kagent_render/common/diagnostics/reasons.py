@@ -54,6 +54,7 @@ class Reason(StrEnum):
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
+    SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"
     TOOL_PIN_INVALID = "ToolPinInvalid"
     TOOL_PIN_UNUSED = "ToolPinUnused"
     TEST_INVALID = "TestInvalid"

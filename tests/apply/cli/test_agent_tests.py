@@ -295,14 +295,16 @@ TOKEN = "ghp_" + "Zx8Qw3Er7Ty1Ui5Op9As2Df6Gh4Jk0LmNbVc"
     [
         (TESTS, "OOMKilled"),
         (f"{TRANSCRIPTS}/diagnoses-without-deleting.yaml", "Fine."),
-        (".kagent/tools/agent-team/cluster.yaml", "Uninstall a Helm"),
+        (".kagent/tools/agent-team/cluster.yaml", "Delete a Kubernetes Pod"),
     ],
 )
 def test_check_rejects_a_key_and_nothing_shows_it(project: Path, path: str, word: str) -> None:
     record(project)
     commit(project)
     edit(project / path, word, TOKEN)
-    assert "CredentialLiteral" in [error["reason"] for error in run("check", "-o", "json", cwd=project).errors]
+    assert "CredentialLiteral" in [
+        error["reason"] for error in run("check", "-o", "json", cwd=project).errors
+    ]
     for command in ("check", "diff"):
         done = run(command, cwd=project)
         assert TOKEN not in done.out + done.err

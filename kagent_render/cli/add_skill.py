@@ -1,0 +1,120 @@
+"""The `add-skill` command."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import click
+import yaml
+from ruamel.yaml import YAMLError
+
+from kagent_render.artifacts.own_repository import OwnRepository
+from kagent_render.cli.options import CliOptions, shared_options
+from kagent_render.cli.progress import show_progress
+from kagent_render.cli.upgrade import print_upgrade
+from kagent_render.common.console import Command, path_option
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.stand_ins import list_templates
+from kagent_render.manifests.hub import AgentBinding, AgentTemplate
+from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
+from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
+from kagent_render.pipeline.options import Options
+from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.working_copy import read_skill_directory
+from kagent_render.project import Project
+from kagent_render.sources.edits import FileEdit, write_edits
+from kagent_render.sources.readers import WorkTree
+from kagent_render.upgrade.run import upgrade_projects
+
+
+@click.command(cls=Command)
+@click.argument("directory", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("template", default="")
+@shared_options(path_option)
+def command(options: CliOptions, directory: Path, template: str) -> None:
+    """Give an agent the skill in a committed DIRECTORY of this repository, then pin and render it.
+
+    TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
+    """
+    report = Project.open(options.path).check(Options(offline=True)).report
+    entry = _describe_skill(directory, report.root.repository)
+    edit = _append_skill(report.root.directory, _choose_template(report, template), entry)
+    with ExitStack() as rollback, show_progress(options) as progress:
+        write_edits([edit])
+        rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
+        result = upgrade_projects(options, [entry["name"]], progress, dry_run=False)
+        if result.written:
+            rollback.pop_all()
+    sys.exit(print_upgrade(result, options))
+
+
+def _describe_skill(directory: Path, repository: Path | None) -> dict[str, Any]:
+    """Return the item of `spec.skills` for a directory, with a branch in place of the commit."""
+    name = directory.resolve().name
+    with suppress(RenderError):  # `read_skill_directory` explains what is wrong.
+        name = str(parse_front_matter(WorkTree(directory).read(SKILL_FILE)).get("name", name))
+    read_skill_directory(name, directory)
+    if repository not in directory.resolve().parents:
+        raise RenderError(f"`{directory}` is not inside the project's Git repository", "move it there")
+    own, path = OwnRepository(repository), os.path.relpath(directory.resolve(), repository)
+    if not (url := own.url()):
+        hint = "run `git remote add origin https://HOST/PATH`; you need not push yet"
+        raise RenderError("a skill's source needs a URL, but the repository has no remote with one", hint)
+    if own.has_uncommitted(path):
+        hint = f"run `git add {shlex.quote(str(directory))} && git commit`, then this command again"
+        raise RenderError(f"a skill is pinned to a commit, but `{directory}` has uncommitted files", hint)
+    return {"name": name, "source": {"git": {"url": url, "commit": own.default_branch()}, "path": path}}
+
+
+def _choose_template(report: RootReport, wanted: str) -> AgentTemplate:
+    templates = list_templates(report.run.preparation.inventory) if report.run else []
+    by_name = {f"{template.namespace}/{template.name}": template for template in templates}
+    children = set[str]()
+    for parent in templates:
+        children |= {
+            f"{parent.namespace}/{tool.template}" for tool in parent.tools if isinstance(tool, AgentBinding)
+        }
+    names = [
+        name for name in by_name if (f"/{name}".endswith(f"/{wanted}") if wanted else name not in children)
+    ]
+    if not by_name:
+        hint = "run `kagent-render check`; for a kagent 0.x Agent, edit `spec.skills.gitRefs`"
+        raise RenderError("the project has no valid AgentTemplate", hint)
+    if len(names) != 1:
+        hint = f"after the directory, name {format_choices(sorted(names or by_name))}"
+        raise RenderError("cannot tell which AgentTemplate gets the skill", hint)
+    return by_name[names[0]]
+
+
+def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any]) -> FileEdit:
+    name, ref = entry["name"], template.document.ref
+    if any(skill.name == name for skill in template.skills):
+        hint = f"to pin an edit, run `kagent-render upgrade {name}`"
+        raise RenderError(f"`{template.name}` already has a skill named `{name}`", hint)
+
+    def append(value: Any) -> Replacement | None:
+        namespace = get_field(value, "metadata", "namespace") or ref.namespace
+        found = get_field(value, "kind"), namespace, get_field(value, "metadata", "name")
+        spec = get_field(value, "spec", "template", "inline") or get_field(value, "spec")
+        if found != (ref.kind, ref.namespace, ref.name) or not isinstance(spec, dict):
+            return None
+        spec["skills"] = [*(spec.get("skills") or ()), add_styles(entry)]
+        return Replacement([value])
+
+    path = Path(os.path.normpath(project / template.document.path))
+    with suppress(OSError, UnicodeError, YAMLError, yaml.YAMLError):  # A Helm template is not YAML.
+        before = path.read_bytes()
+        after = rewrite_documents(before.decode(), append).encode()
+        if after != before and path.suffix != ".json":
+            return FileEdit(path, before, after)
+    hint = (
+        f"add this by hand, and run `kagent-render upgrade {name}`:\n{format_document({'skills': [entry]})}"
+    )
+    raise RenderError(f"cannot edit `{template.name}` in `{template.document.path}`", hint)
