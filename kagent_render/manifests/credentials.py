@@ -17,7 +17,6 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.hub import KAGENT_V1
-from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.providers import fields_in_category
 
 # Matches files that may define a Secret, but not files that only refer to one.
@@ -115,6 +114,8 @@ def redact_secrets(value: Any, known: Collection[str]) -> Any:
 
 def check_no_keys(document: Document) -> Diagnostic | None:
     """Return an error for the first API key in a pin, test or transcript."""
+    from kagent_render.manifests.objects import walk_fields  # Imported late to keep --help fast.
+
     for field, text in walk_fields(document.value):
         if find_key(text):
             message = "the value looks like an API key, which must not be committed"
