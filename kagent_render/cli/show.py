@@ -78,7 +78,8 @@ def _describe(project: Selection) -> Iterator[_Json]:
             details = describe_pair(compiled, preparation.policy) if compiled else {}
         yield {
             "kind": "Agent",
-            "name": project.agents[outcome.pair],
+            "id": project.agents[outcome.pair],
+            "name": outcome.pair.template,
             "project": directory,
             "namespace": outcome.pair.namespace,
             "harness": outcome.pair.harness,
@@ -89,7 +90,8 @@ def _describe(project: Selection) -> Iterator[_Json]:
         if platform.ref in project.agents:
             yield {
                 "kind": "PlatformAgent",
-                "name": project.agents[platform.ref],
+                "id": project.agents[platform.ref],
+                "name": platform.ref.name,
                 "project": directory,
                 "namespace": platform.ref.namespace,
                 "valid": platform.compiled is not None,
@@ -103,7 +105,7 @@ def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterato
             yield ""
         kind = f"  {style.dim('PlatformAgent')}" if agent["kind"] == "PlatformAgent" else ""
         state = "" if agent["valid"] else f"  {style.bad('✗ does not compile')}"
-        yield f"{style.bold(printable(agent['name']))}{kind}{state}"
+        yield f"{style.bold(printable(agent['id']))}{kind}{state}"
         if "members" in agent:
             yield from _format_agent(agent, style, verbose)
         elif "plugins" in agent:

@@ -522,29 +522,26 @@ def _format_unchanged(review: Review) -> str:
     return f"{' and '.join(parts)} unchanged" if parts else ""
 
 
-_JSON_KEYS = {SubjectType.ROOT: "roots", SubjectType.PAIR: "pairs", SubjectType.AGENT: "platformAgents"}
-
-_JSON_NAME_KEYS = {
-    SubjectType.ROOT: ("root",),
-    SubjectType.PAIR: ("namespace", "harness", "template"),
-    SubjectType.AGENT: ("namespace", "name"),
-}
+JSON_VERSION: Final = 1
+"""The version of the JSON that `show` and `diff` print. It changes if a key is removed or changes meaning."""
 
 
 def review_to_json(review: Review) -> dict[str, Any]:
     """Convert a review to JSON data. Unchanged agents and PlatformAgents appear only as counts."""
-    subjects = {
-        key: [_subject_to_json(subject) for subject in review.subjects if subject.type is kind]
-        for kind, key in _JSON_KEYS.items()
-    }
+    roots = [subject for subject in review.subjects if subject.type is SubjectType.ROOT]
+    agents = [subject for subject in review.subjects if subject.type is not SubjectType.ROOT]
     return {
+        "version": JSON_VERSION,
         "verdict": format_verdict(review),
         "differs": review.differs,
         "widens": review.widens,
+        "risky": review.is_risky,
         "base": _side_to_json(review.base),
         "head": _side_to_json(review.head),
-        **subjects,
-        "same": {key: review.unchanged.get(kind, 0) for kind, key in _JSON_KEYS.items()},
+        "roots": list(map(_subject_to_json, roots)),
+        "agents": list(map(_agent_to_json, agents)),
+        "unreviewed": [],
+        "unchanged": sum(review.unchanged.values()),
         **({"tests": list(map(_case_to_json, review.tests))} if review.tests else {}),
     }
 
@@ -564,14 +561,25 @@ def _side_to_json(side: SideRef) -> dict[str, Any]:
     return {"name": side.name, "commit": side.commit}
 
 
+def _agent_to_json(agent: Subject) -> dict[str, Any]:
+    namespace, *harness, name = agent.name.split("/")
+    return {
+        "kind": "Agent" if agent.type is SubjectType.PAIR else "PlatformAgent",
+        "id": agent.display_name or agent.name,
+        "namespace": namespace,
+        "name": name,
+        "harness": "/".join(harness) or None,
+        **_subject_to_json(agent),
+    }
+
+
 def _subject_to_json(subject: Subject) -> dict[str, Any]:
     before, after = subject.revisions
-    names = _JSON_NAME_KEYS[subject.type]
     return {
-        **dict(zip(names, subject.name.split("/"), strict=True) if len(names) > 1 else ()),
         "root": subject.root or ".",
         "change": subject.kind.value if subject.kind is not None else None,
         "effect": subject.effect.value,
+        "risky": subject.is_risky,
         "revision": {"base": before, "head": after},
         "doubts": [_caveat_to_json(caveat) for caveat in subject.caveats],
         "tree": [_node_to_json(node) for node in subject.tree],
@@ -606,6 +614,7 @@ def _change_to_json(change: Change) -> dict[str, Any]:
         "name": change.name,
         "change": change.kind.value,
         "effect": change.effect.value,
+        "risky": change.is_risky,
         "before": change.before,
         "after": change.after,
         "note": change.note or None,

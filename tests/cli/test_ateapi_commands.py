@@ -70,7 +70,7 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     stale = run("check", "--frozen", "-o", "json", cwd=root)
     assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
-    found = run("diff", "-o", "json", cwd=root).json["pairs"][0]["changes"]
+    found = run("diff", "-o", "json", cwd=root).json["agents"][0]["changes"]
     assert {(it["topic"], it["name"], it["effect"]) for it in found} == {
         ("credential", "OPENAI_API_KEY", "widens"),
         ("binding", "authorization of api.openai.com", "widens"),

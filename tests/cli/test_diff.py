@@ -50,7 +50,7 @@ def diff(directory: Path, *args: str, offline: bool = True) -> Run:
 
 def pairs(result: Run) -> dict[str, Any]:
     """Return the changed pairs, keyed by template name."""
-    return {pair["template"]: pair for pair in result.json["pairs"]}
+    return {pair["name"]: pair for pair in result.json["agents"] if pair["kind"] == "Agent"}
 
 
 def topics(subject: dict[str, Any]) -> set[tuple[str, str]]:
@@ -65,7 +65,7 @@ def test_unchanged_agents_are_counted_and_nothing_is_written(repository: Path) -
     before = tree(repository)
     result = diff(repository, "--exit-code", "--fail-on", "widening")
     assert result.status == 0
-    assert result.json["same"] == {"roots": 0, "pairs": 3, "platformAgents": 2}
+    assert result.json["unchanged"] == 5
     assert tree(repository) == before
 
 
@@ -90,7 +90,7 @@ def test_branch_is_compared_with_main(edited: Path) -> None:
         ("variable", "added"),
     }
     assert not any(pair["doubts"] for pair in changed.values())
-    (agent,) = result.json["platformAgents"]
+    (agent,) = (agent for agent in result.json["agents"] if agent["kind"] == "PlatformAgent")
     assert topics(agent) >= {("plugin", "added"), ("image", "changed"), ("configKey", "added")}
 
 
@@ -103,7 +103,7 @@ def test_review_wording(edited: Path, output: str, snapshot: SnapshotAssertion) 
 def test_project_diff_matches_command(edited: Path) -> None:
     review = Project.open(edited).diff("main", Options(offline=True))
     document = diff(edited, "main").json
-    subjects = [*document["roots"], *document["pairs"], *document["platformAgents"]]
+    subjects = [*document["roots"], *document["agents"]]
     assert (review.widens, review.errors) == (True, ())
     assert [change.topic.name for change in review.changes] == [
         change["topic"] for subject in subjects for change in subject["changes"]
@@ -128,8 +128,8 @@ def test_swapping_sides_swaps_additions_and_removals(edited: Path) -> None:
     swapped = {"added": "removed", "removed": "added", "changed": "changed"}
     forward_changes, backward_changes = (
         {
-            (pair["template"], change["topic"], change["place"], change["name"], change["change"])
-            for pair in result.json["pairs"]
+            (pair["name"], change["topic"], change["place"], change["name"], change["change"])
+            for pair in result.json["agents"]
             for change in pair["changes"]
         }
         for result in (forward, backward)
@@ -284,7 +284,7 @@ def test_invalid_configuration_widens(repository: Path) -> None:
     edit(repository / "kagent-render.yaml", "  target:", "  traget:")
     result = diff(repository, "--fail-on", "widening")
     (root,) = result.json["roots"]
-    assert (result.status, states(root), result.json["pairs"]) == (2, [("head", "not prepared")], [])
+    assert (result.status, states(root), result.json["agents"]) == (2, [("head", "not prepared")], [])
 
 
 def test_compile_error_reports_side_and_file(repository: Path) -> None:
@@ -366,7 +366,7 @@ def test_detached_head(edited: Path, tmp_path: Path) -> None:
 def test_linked_working_tree(edited: Path, tmp_path: Path) -> None:
     directory = shutil.copytree(edited, tmp_path / "whole", symlinks=True)
     git(directory, "worktree", "add", "--quiet", "--detach", str(tmp_path / "linked"), "branch")
-    assert diff(tmp_path / "linked", "main").json["pairs"] == diff(edited, "main").json["pairs"]
+    assert diff(tmp_path / "linked", "main").json["agents"] == diff(edited, "main").json["agents"]
 
 
 def test_moved_root_is_removed_and_added(base: Path, tmp_path: Path) -> None:
@@ -377,7 +377,9 @@ def test_moved_root_is_removed_and_added(base: Path, tmp_path: Path) -> None:
     commit(directory, "start")
     shutil.move(directory / "old", directory / "new")
     result = diff(directory)
-    changed = [(pair["root"], pair["template"], pair["change"]) for pair in result.json["pairs"]]
+    changed = [
+        (pair["root"], pair["name"], pair["change"]) for pair in result.json["agents"] if pair["harness"]
+    ]
     assert changed == [
         *(("new", name, "added") for name in ("critic", "helper", "lead")),
         *(("old", name, "removed") for name in ("critic", "helper", "lead")),
@@ -386,9 +388,9 @@ def test_moved_root_is_removed_and_added(base: Path, tmp_path: Path) -> None:
         ("new", "added"),
         ("old", "removed"),
     ]
-    assert result.json["same"]["pairs"] == 3
+    assert result.json["unchanged"] == 5
     gone = diff(directory, "--path", "old")
-    assert {pair["change"] for pair in gone.json["pairs"]} == {"removed"}
+    assert {pair["change"] for pair in gone.json["agents"]} == {"removed"}
 
 
 def _nest(directory: Path) -> None:
@@ -401,14 +403,14 @@ def _nest(directory: Path) -> None:
 def test_changed_nested_root_is_included(repository: Path) -> None:
     _nest(repository)
     result = diff(repository, "--fail-on", "widening")
-    assert (result.status, {pair["root"] for pair in result.json["pairs"]}) == (1, {"nested"})
+    assert (result.status, {pair["root"] for pair in result.json["agents"]}) == (1, {"nested"})
     commit(repository, "nested")
     edit(repository / "nested" / "lead.yaml", "[find, open]", "[find, open, write]")
     render(repository / "nested")
     for args in ((), ("--staged",)):
         git(repository, "add", "--all", "--force", ".")
         changed = diff(repository, *args, "--fail-on", "widening")
-        assert (changed.status, [pair["root"] for pair in changed.json["pairs"]]) == (1, ["nested"])
+        assert (changed.status, [pair["root"] for pair in changed.json["agents"]]) == (1, ["nested"])
 
 
 def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> None:
@@ -419,7 +421,7 @@ def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> 
     (directory / "kagent-render.yaml").write_text((directory / "team" / "kagent-render.yaml").read_text())
     edit(directory / "team" / "lead.yaml", "[find, open]", "[find, open, write]")
     render(directory / "team")
-    (pair,) = diff(directory).json["pairs"]
+    (pair,) = diff(directory).json["agents"]
     assert (pair["root"], pair["change"]) == ("team", "changed")
     assert ("tool", "added") in topics(pair)
 

@@ -34,13 +34,13 @@ def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
 
 @pytest.mark.parametrize("name", ["lead", "team/lead", PAIR])
 def test_every_form_of_the_name_selects_the_agent(rendered_team: Path, name: str) -> None:
-    assert [agent["name"] for agent in agents(rendered_team, name)] == ["team/lead"]
+    assert [agent["id"] for agent in agents(rendered_team, name)] == ["team/lead"]
 
 
 def test_directory_with_an_agents_name_selects_the_agent(team: Path) -> None:
     (team / "lead").mkdir()
-    assert [agent["name"] for agent in agents(team, "lead")] == ["team/lead"]
-    assert [agent["name"] for agent in agents(team, "./lead")] == ["team/critic", "team/helper", "team/lead"]
+    assert [agent["id"] for agent in agents(team, "lead")] == ["team/lead"]
+    assert [agent["id"] for agent in agents(team, "./lead")] == ["team/critic", "team/helper", "team/lead"]
 
 
 def test_harness_is_named_only_if_needed(tmp_path: Path) -> None:
@@ -50,7 +50,7 @@ def test_harness_is_named_only_if_needed(tmp_path: Path) -> None:
     specialists = root / "agents/specialists.yaml"
     both = "- name: python-runtime\n    - name: other"
     specialists.write_text(specialists.read_text().replace("- name: python-runtime", both, 1))
-    assert [agent["name"] for agent in agents(root, "incident-reviewer", "incident-researcher")] == [
+    assert [agent["id"] for agent in agents(root, "incident-reviewer", "incident-researcher")] == [
         "agent-team/other/incident-researcher",
         "agent-team/python-runtime/incident-researcher",
         "agent-team/incident-reviewer",

@@ -47,7 +47,7 @@ def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
     assert outputs[0] == outputs[1] != {}
     commit(root)
     render(root, OLD)
-    assert run("diff", "-o", "json", cwd=root).json["platformAgents"] == []
+    assert all(agent["kind"] == "Agent" for agent in run("diff", "-o", "json", cwd=root).json["agents"])
 
 
 def test_failed_switch_does_not_report_drift(

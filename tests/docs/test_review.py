@@ -29,5 +29,5 @@ def test_generated_tables_are_current() -> None:
 def test_lists_every_json_key() -> None:
     documented = set(re.findall(r"`(\w+)`", sections(_PAGE, 2)["Output formats"]))
     document = review_to_json(hostile_review("a/b/c"))
-    (subject,) = document["pairs"]
+    (subject,) = document["agents"]
     assert {*document, *subject, *subject["changes"][0]} <= documented

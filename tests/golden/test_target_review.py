@@ -58,7 +58,7 @@ def reverse_review(repository: Path) -> dict[str, Any]:
 
 def pair_changes(review: dict[str, Any], pair: str) -> list[dict[str, Any]]:
     """Return the changes of one pair."""
-    (subject,) = (it for it in review["pairs"] if pair.endswith(f"/{it['template']}"))
+    (subject,) = (it for it in review["agents"] if pair.endswith(f"/{it['name']}"))
     found: list[dict[str, Any]] = subject["changes"]
     return found
 

@@ -180,7 +180,7 @@ def review(repo: Repository, target: str, edit: dict[str, Any]) -> dict[str, Any
     result = repo.run("diff")
     assert not result.errors
     assert "hunter2" not in result.out
-    changes = (it for subject in (*result.json["roots"], *result.json["pairs"]) for it in subject["changes"])
+    changes = (it for subject in (*result.json["roots"], *result.json["agents"]) for it in subject["changes"])
     return {it["name"]: it for it in changes if it["effect"] == "widens"}
 
 

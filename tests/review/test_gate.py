@@ -31,7 +31,7 @@ def diff(pull: PullRequest, *args: str) -> Run:
 
 
 def widening_topics(result: Run) -> set[str]:
-    subjects = [*result.json["roots"], *result.json["pairs"]]
+    subjects = [*result.json["roots"], *result.json["agents"]]
     return {
         item["topic"] for subject in subjects for item in subject["changes"] if item["effect"] == "widens"
     }

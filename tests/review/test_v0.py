@@ -56,7 +56,7 @@ def review(repo: Repository, base: Files, edit: Files) -> Run:
 
 
 def changes(result: Run, effect: str = "widens") -> list[str]:
-    found = (it for pair in result.json["pairs"] for it in pair["changes"] if it["effect"] == effect)
+    found = (it for pair in result.json["agents"] for it in pair["changes"] if it["effect"] == effect)
     return [" ".join(filter(None, (it["place"], it["topic"], it["name"], it["after"]))) for it in found]
 
 
@@ -211,7 +211,7 @@ def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) ->
     assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
     assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec", "YAMLInvalid"}
     shown = repo.run("show").json["agents"]
-    assert {it["name"]: it["valid"] for it in shown} == {"shop/bad": False, "shop/clerk": True}
+    assert {agent["id"]: agent["valid"] for agent in shown} == {"shop/bad": False, "shop/clerk": True}
     for name, text in broken.items():
         repo.write({**broken, name: f"{text}\n# edited"})
         assert repo.run("diff", "--fail-on", "widening").status == 1
@@ -290,7 +290,7 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     assert run("migrate", "--allow-shell", cwd=repo.path).status == 0
     repo.render()
     result = repo.run("diff")
-    assert [(it["template"], it["change"]) for it in result.json["pairs"]] == [("clerk", "changed")]
+    assert [(it["name"], it["change"]) for it in result.json["agents"]] == [("clerk", "changed")]
     assert [it.split()[0] for it in changes(result)] == ["builtinTools", "target"]
 
 
