@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -12,6 +13,7 @@ from typing import Final, Protocol
 from kagent_runtime.approvals import Decision, ToolCall
 from kagent_runtime.errors import ActorError
 from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.usage import Usage
 
 MAX_MODEL_REQUESTS: Final = 50
@@ -133,6 +135,9 @@ class Engine(Protocol):
                 continue. If the next turn has no `decisions`, the engine must discard those calls.
         """
 
+    def restore(self, past: PastTurn, directory: Path, /) -> None:
+        """Append a lost turn to the conversation saved in `directory`, without calling a model or tool."""
+
 
 class EchoEngine:
     """Replies with the text of each message. It needs no model and starts quickly."""
@@ -143,6 +148,19 @@ class EchoEngine:
     async def run(self, turn: Turn) -> None:
         """Repeat the message."""
         turn.write(turn.text)
+
+    def restore(self, past: PastTurn, directory: Path) -> None:
+        """Do nothing, because this engine keeps no conversation."""
+
+
+def history_path(directory: Path, agent: str) -> Path:
+    """Return the file with the conversation of a Shared sub-agent, or of the main agent if `""`."""
+    return directory / "history" / (f"shared/{agent}.json" if agent else "main.json")
+
+
+def lost_session_marker(directory: Path, server: str) -> Path:
+    """Return the file that exists if a restored turn used the named MCP server, until the next connection."""
+    return directory / "sessions" / f"lost-{hashlib.sha256(server.encode()).hexdigest()}"
 
 
 def redact(text: str) -> str:

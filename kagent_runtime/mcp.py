@@ -26,9 +26,9 @@ from mcp.client.streamable_http import streamable_http_client
 
 from kagent_runtime import usage
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
-from kagent_runtime.engine import Progress, Turn, redact, root_cause, write_durably
+from kagent_runtime.engine import Progress, Turn, lost_session_marker, redact, root_cause, write_durably
 from kagent_runtime.pins import Definition, describe_drift, find_undeclared, read_pin
-from kagent_runtime.protocol import CALL_ID_KEY
+from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 
 MAX_RESPONSE_BYTES: Final = 16 << 20
@@ -140,6 +140,9 @@ class _Server:
         except _UnavailableError as error:
             problems.append(f"{error.message}; its tools are unavailable for this turn")
             is_available = False
+        marker = lost_session_marker(progress.turn.directory, self.name)
+        if self._identity() and marker.exists():  # The model remembers calls from a session that we do not.
+            marker.replace(self._last_used)
         known = _KnownSession(self._identity())
         tools = {}
         # If two bindings include the same tool, the one that requires approval wins.
@@ -496,6 +499,8 @@ class _DedicatedAgent:
         except TimeoutError:
             raise ToolError("The agent did not answer in time. Give it a smaller task.") from None
         self._turn.usage.merge((result.meta or {}).get(usage.EXTENSION))
+        for notice in (result.meta or {}).get(NOTICES_KEY, ()):
+            self._turn.notify(f"sub-agent `{self._name}`: {notice}")
         return _result_text(result)
 
     async def _retry(

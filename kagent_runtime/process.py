@@ -82,9 +82,14 @@ async def _serve(actor: Actor) -> None:
     async def resolve(_context: object) -> Actor:
         return actor
 
-    for number in (signal.SIGTERM, signal.SIGINT):
-        # Everything is already on disk, so a shutdown is handled like a crash.
-        asyncio.get_running_loop().add_signal_handler(number, os._exit, 0)
+    # Everything is already on disk, so a shutdown is handled like a crash.
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGINT, os._exit, 0)
+    if os.environ.get("KAGENT_EXIT_ON_SIGTERM"):
+        loop.add_signal_handler(signal.SIGTERM, os._exit, 0)
+    else:
+        # Substrate announces a drain with SIGTERM, and can save only an actor whose process is still alive.
+        loop.add_signal_handler(signal.SIGTERM, _logger.info, "SIGTERM: waiting to be suspended")
     address = os.environ.get("KAGENT_A2A_GRPC_ADDRESS") or f"[::]:{os.environ.get('PORT', '80')}"
     host = address.rpartition(":")[0].strip("[]")
     probe_port = os.environ.get("KAGENT_READYZ_PORT", "8081")

@@ -39,6 +39,7 @@ TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
 """The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
+HISTORY_SERVICE: Final = "kagent.runtime.v1alpha1.History"
 
 TERMINAL_STATES: Final = frozenset(
     {
@@ -55,6 +56,7 @@ _ACTIVITY_KEY: Final = "kagent.dev/activity"
 _FAILURE_KEY: Final = "kagent.dev/failure"
 _CHUNK_BYTES: Final = 1 << 20
 _RPC_SECONDS: Final = 30.0
+_RESTORE_SECONDS: Final = 240.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,6 +286,16 @@ class ActorClient:
         chunks = (archive[start : start + _CHUNK_BYTES] for start in range(0, len(archive), _CHUNK_BYTES))
         method = self._channel.stream_unary(f"/{SKILL_SERVICE}/Upload")
         await method(chunks, metadata=(*self._metadata, (DIGEST_HEADER, digest)), timeout=_RPC_SECONDS)
+
+    async def count_events(self, task_id: str) -> int:
+        """Return how many events of a task the actor has. Other runtimes fail with UNIMPLEMENTED."""
+        method = self._channel.unary_unary(f"/{HISTORY_SERVICE}/CountEvents")
+        return int(await method(task_id.encode(), metadata=self._metadata, timeout=_RPC_SECONDS))
+
+    async def restore(self, events: Sequence[bytes]) -> None:
+        """Upload all serialized events of a finished or waiting task that the actor lost. Idempotent."""
+        method = self._channel.stream_unary(f"/{HISTORY_SERVICE}/Restore")
+        await method(iter(events), metadata=self._metadata, timeout=_RESTORE_SECONDS)
 
     async def _stream(
         self, method: Any, request: object, headers: Mapping[str, str]

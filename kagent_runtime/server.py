@@ -17,6 +17,7 @@ from opentelemetry import propagate
 
 from kagent_runtime import protocol
 from kagent_runtime.approvals import InvalidAnswerError
+from kagent_runtime.engine import TurnError
 from kagent_runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
 from kagent_runtime.tasks import Actor, EventLog
 
@@ -26,7 +27,7 @@ ActorResolver = Callable[[ServicerContext], Awaitable[Actor]]
 
 
 def create_server(resolve: ActorResolver) -> grpc.aio.Server:
-    """Create a gRPC server for A2A requests and skill uploads. The caller must add a port and start it.
+    """Create a gRPC server for A2A, skills and lost tasks. The caller must add a port and start it.
 
     `resolve` is called for each request. It returns the actor that should handle it, or aborts the request.
     """
@@ -38,6 +39,11 @@ def create_server(resolve: ActorResolver) -> grpc.aio.Server:
         "Upload": grpc.stream_unary_rpc_method_handler(service.upload_skill),
     }
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(protocol.SKILL_SERVICE, skills)])
+    history = {
+        "CountEvents": grpc.unary_unary_rpc_method_handler(service.count_events),
+        "Restore": grpc.stream_unary_rpc_method_handler(service.restore, a2a_pb2.StreamResponse.FromString),
+    }
+    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(protocol.HISTORY_SERVICE, history)])
     return server
 
 
@@ -122,6 +128,22 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             await abort(context, "INVALID_ARGUMENT", "the agent has no skill with this digest")
         if not save_skill(actor.directory, digest, bytes(archive)):
             await abort(context, "INVALID_ARGUMENT", f"skill `{name}` does not match its pinned digest")
+        return b""
+
+    async def count_events(self, task_id: bytes, context: ServicerContext) -> bytes:
+        log = (await self._resolve(context)).attach(task_id.decode())
+        return str(len(log.events) if log else 0).encode()
+
+    async def restore(self, stream: AsyncIterator[a2a_pb2.StreamResponse], context: ServicerContext) -> bytes:
+        actor = await self._resolve(context)
+        events = [event async for event in stream]
+        # If the caller dies during the upload, the stream just ends.
+        if not events or not (protocol.is_final(events[-1]) or protocol.is_waiting(events[-1])):
+            await abort(context, "INVALID_ARGUMENT", "the task has neither ended nor paused")
+        try:
+            await actor.restore(events)
+        except (OSError, TurnError):
+            await abort(context, "FAILED_PRECONDITION", "cannot use the data directory")
         return b""
 
     async def _start(self, message: a2a_pb2.Message, context: ServicerContext) -> EventLog:

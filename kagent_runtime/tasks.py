@@ -8,6 +8,8 @@ import codecs
 import hashlib
 import logging
 import os
+import random
+import ssl
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -21,11 +23,13 @@ from kagent_runtime.engine import (
     Engine,
     Turn,
     TurnError,
+    lost_session_marker,
     redact,
     root_cause,
     write_durably,
 )
 from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.replay import read_turns
 
 MAX_INPUT_BYTES: Final = 1 << 20
 MAX_REPLY_BYTES: Final = 2 << 20
@@ -44,6 +48,10 @@ _LAST_TASK: Final = "last-task"
 _AHEAD_OF_HISTORY: Final = (
     "the agent remembers turns that are missing from the history, probably because the database was restored"
     " from a backup; start a new conversation if they must not affect its replies"
+)
+_RESTORED: Final = (
+    "the agent's sandbox was lost, and its latest turns were restored from the history; files, MCP sessions"
+    " and the model's reasoning from those turns could not be restored"
 )
 
 _logger = logging.getLogger(__name__)
@@ -95,7 +103,7 @@ class EventLog:
     def append(self, event: a2a_pb2.StreamResponse) -> None:
         """Give an event the task's next sequence number, write it to disk and notify waiting clients."""
         protocol.set_event_number(event, len(self.events) + 1)
-        line = base64.b64encode(event.SerializeToString()) + b"\n"
+        line = _encode(event)
         if self.events:
             with open(self._path, "ab") as file:
                 file.truncate(self._size)
@@ -263,6 +271,7 @@ class Actor:
         self.card = card
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
+        self._was_restored = False
 
     async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
@@ -293,10 +302,31 @@ class Actor:
             log = EventLog(self._path(task.id))
             log.append(a2a_pb2.StreamResponse(task=task))
             _logger.debug("task %s started", task.id)
-            self._run = _Run(self, log, message, token)
+            turn = self._begin(log, message, token)
             if is_ahead:
-                self._run.turn.notify(_AHEAD_OF_HISTORY)
+                turn.notify(_AHEAD_OF_HISTORY)
             return log
+
+    async def restore(self, events: Sequence[a2a_pb2.StreamResponse]) -> None:
+        """Add a task that this actor lost to its conversation, given all of the task's events.
+
+        The next turn tells the user. Raises OSError or TurnError if the data directory is unusable.
+        """
+        task_id = events[0].task.id
+        async with self._starting:
+            known = len(EventLog(self._path(task_id)).events)
+            if known >= len(events):
+                return
+            if self._run is not None:  # It comes from a memory snapshot that is older than `events`.
+                await self._run.cancel()
+                self._run = None
+            for turn in read_turns(events, known):
+                self.engine.restore(turn, self.directory)
+                for server in {call.server for call in turn.calls if call.server}:
+                    write_durably(lost_session_marker(self.directory, server), b"")
+            write_durably(self._path(task_id), b"".join(map(_encode, events)))
+            write_durably(self.directory / _LAST_TASK, task_id.encode())
+            self._was_restored = True
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
         """Return the event log of a current or past task, or None if this actor has no record of the task.
@@ -325,7 +355,23 @@ class Actor:
         decisions = approvals.read_decisions(answer, approvals.pending_calls(task.status))
         # Once this event is on disk, a crash fails the task. An approved call therefore never runs twice.
         log.append(protocol.continuation_event(task, answer))
-        self._run = _Run(self, log, answer, token, decisions)
+        self._begin(log, answer, token, decisions)
+
+    def _begin(
+        self,
+        log: EventLog,
+        message: a2a_pb2.Message,
+        token: str,
+        decisions: Sequence[approvals.Decision] = (),
+    ) -> Turn:
+        # Processes that are restored from one memory snapshot would generate the same IDs and TLS keys.
+        random.seed()
+        ssl.RAND_add(os.urandom(32), 32)
+        self._run = _Run(self, log, message, token, decisions)
+        if self._was_restored:
+            self._was_restored = False
+            self._run.turn.notify(_RESTORED)
+        return self._run.turn
 
     def _is_ahead_of(self, previous: str | None) -> bool:
         last = self.directory / _LAST_TASK
@@ -335,6 +381,10 @@ class Actor:
 
     def _path(self, task_id: str) -> Path:
         return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"
+
+
+def _encode(event: a2a_pb2.StreamResponse) -> bytes:
+    return base64.b64encode(event.SerializeToString()) + b"\n"
 
 
 def _add_totals(event: a2a_pb2.StreamResponse, turn: Turn | None) -> a2a_pb2.StreamResponse:

@@ -30,7 +30,6 @@ from kagent_apply.model.errors import (
     ActorGoneError,
     DriverError,
     DriverRejectedError,
-    DriverUnavailableError,
     PoolFullError,
 )
 from kagent_apply.model.instance import AgentName, Instance, PreparedMember, PreparedRevision
@@ -88,7 +87,10 @@ class Actors:
 
     @asynccontextmanager
     async def connect(self, instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
-        """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed."""
+        """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed.
+
+        Raises AioRpcError if the actor does not answer.
+        """
         async with self._lock(instance, path):
             name, member, route = await self._run(partial(self._wake, instance, path))
         async with self._channel(route) as channel:
@@ -193,22 +195,19 @@ class Actors:
                     f"the stored copy of the skill `{name}` does not match its pinned digest",
                     "check the database for tampering, then delete and recreate this revision's instances",
                 ) from None
-            message = f"cannot send skills to the agent: {error.code().name}"
-            raise DriverUnavailableError(
-                message, "retry; if the error persists, check the agent's log"
-            ) from None
+            raise
 
 
 def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor]:
     """Return the actors of an instance's Dedicated sub-agents, keyed by path, with children before parents.
 
-    Missing and crashed actors are left out. The next call to such a sub-agent fails or restarts it.
+    Missing actors are left out. The next call to such a sub-agent fails.
     """
     actors = {}
     for member in reversed(instance.members[1:]):
         with suppress(ActorGoneError):
             actors[member.path] = _find_actor(driver, instance, member.path)
-    return {path: actor for path, actor in actors.items() if actor.state is not ActorState.CRASHED}
+    return actors
 
 
 def _find_actor(driver: ActorDriver, instance: Instance, path: str) -> Actor:

@@ -46,7 +46,7 @@ from kagent_runtime.protocol import (
 __all__ = ["LOST_KEY", "Conversations", "MemberTask"]
 
 LOST_KEY: Final = "kagent.dev/lost"
-"""The task metadata key that is set if a crash made the agent forget this turn."""
+"""The task metadata key that is set if a crash made the agent forget this turn for good."""
 
 _TASK_ID: Final = re.compile("[-0-9a-f]{36}")
 _DEFAULT_PAGE_SIZE: Final = 50

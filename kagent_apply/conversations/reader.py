@@ -23,6 +23,7 @@ from grpc.aio import AioRpcError
 
 from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
+from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
 from kagent_apply.conversations.log import Appender, EventLog, build_task
 from kagent_apply.instances.lease import LeaseLostError
 from kagent_apply.model.errors import DriverError, DriverUnavailableError
@@ -51,7 +52,7 @@ _PERMANENT_CODES: Final = frozenset(
 
 _TASK_LOST: Final = Failure(
     "TASK_LOST",
-    "the task was interrupted by a crash, and the agent has no record of it",
+    "the task was interrupted by a crash",
     "its tools may already have run; send the message again if that is safe",
 )
 _OUT_OF_ORDER: Final = Failure(
@@ -85,19 +86,25 @@ class TaskLimits:
 
     Attributes:
         idle_timeout: How long an actor may have no task before it is suspended. 0 means never suspend.
+        approval_seconds: How long a task that waits for input keeps its actor from becoming idle.
         whole_instances: Whether to keep idle sub-agents running until their top agent is idle too.
         lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.
+        restart_after: How long an actor may be unreachable before it is restarted to receive a message.
+        restart_busy_after: The same, during a turn. It is longer, because a restart can end a healthy turn.
         stop_timeout: How long to wait for an actor to confirm a cancellation.
         max_output_bytes: Maximum total size of a task's events.
     """
 
     idle_timeout: float = 0.0
+    approval_seconds: float = 0.0
     whole_instances: bool = False
     lease_seconds: float = 15.0
     poll_interval: float = 0.1
     reconnect_timeout: float = 60.0
+    restart_after: float = 3.0
+    restart_busy_after: float = 30.0
     stop_timeout: float = 10.0
     max_output_bytes: int = 32 << 20
 
@@ -140,6 +147,8 @@ class TaskReader:
         self._may_send = not self._dispatched
         self._responded = False
         self._reverted = False
+        self._lost_turns = 0
+        self._silent_since: float | None = None
         self._stop: Stop | None = None
         self._stop_by = float("inf")
         self._stopping = asyncio.Event()
@@ -164,6 +173,10 @@ class TaskReader:
                 _LOGGER.exception("cannot run a task", extra={"instance": self._instance.id})
                 final = self._failed(_INTERNAL)
             self.finishing = True
+            if self._lost_turns:
+                notice = f"the agent forgot {self._lost_turns} turn(s) in a crash, and cannot restore them"
+                update = final.task if final.HasField("task") else final.status_update
+                update.metadata[protocol.NOTICES_KEY] = [notice]
             protocol.set_event_number(final, self._appender.last + 1)
             await self._log.finish(self._appender, final, self._instance, self._task.path)
         except LeaseLostError:
@@ -173,18 +186,22 @@ class TaskReader:
         finally:
             self._appender.closed = True
 
+    async def _prepare(self) -> None:
+        """Wait until no replica is suspending the instance, and look up the task before this one."""
+        tasks = self._log.tasks
+        while not self._dispatched and await asyncio.to_thread(tasks.is_suspending, self._instance.id):
+            await asyncio.sleep(self._limits.poll_interval)
+        self._previous = await asyncio.to_thread(tasks.find_previous, self._instance.id, self._task)
+        if self._previous is not None:
+            # An update restores a crashed actor from its snapshot.
+            self._reverted = self._previous.revision != self._task.revision or _was_lost(self._previous)
+
     async def _read_with_retries(self) -> StreamResponse:
         """Store the actor's events until the task ends, reconnecting after temporary failures.
 
         Return the event that ends or pauses the task, which the caller must store.
         """
-        while not self._dispatched and await asyncio.to_thread(
-            self._log.tasks.is_suspending, self._instance.id
-        ):
-            await asyncio.sleep(self._limits.poll_interval)
-        self._previous = await asyncio.to_thread(self._log.tasks.find_previous, self._instance.id, self._task)
-        if self._previous and self._previous.revision != self._task.revision:
-            self._reverted = True  # An update restores a crashed actor from its snapshot.
+        await self._prepare()
         backoff, give_up_at = Backoff(0.05, 2.0), None
         while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
             self._responded = False
@@ -209,11 +226,30 @@ class TaskReader:
                 if self._responded:  # Routers limit the duration of healthy streams.
                     give_up_at = None
                     backoff.reset()
+                if await self._restart_if_silent():
+                    give_up_at = None
             give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
             if time.monotonic() >= give_up_at:
                 return self._failed(failure)
             await asyncio.sleep(backoff.next_delay())
         return self._stopped()
+
+    async def _restart_if_silent(self) -> bool:
+        """Suspend an actor that has been unreachable for too long, once per outage. Return whether it was.
+
+        Substrate reports an actor as running after its process has exited, until a suspend fails. Unlike a
+        revert, a suspend loses nothing if only the router was down. The next connection starts the actor.
+        """
+        if self._responded or self._silent_since is None:
+            self._silent_since = time.monotonic()
+        patience = self._limits.restart_busy_after if self._dispatched else self._limits.restart_after
+        if self._stop or time.monotonic() - self._silent_since < patience:
+            return False
+        self._silent_since = float("inf")
+        _LOGGER.warning("restarting an agent that does not respond", extra={"instance": self._instance.id})
+        with suppress(DriverError):
+            await self._actors.suspend(self._instance, self._task.path)
+        return True
 
     async def _attach(self) -> StreamResponse | None:
         """Connect to the actor, start the task or resume its stream, and store the events that arrive.
@@ -228,9 +264,6 @@ class TaskReader:
             async with asyncio.timeout(None) as timeout:
                 forwarding = asyncio.create_task(self._forward_stop(connection.client, timeout))
                 try:
-                    if self._reverted:
-                        await self._record_lost_turns(connection.client)
-                        self._reverted = False
                     return await self._resume_or_send(connection.client)
                 except _InvalidOutputError as error:
                     with suppress(AioRpcError):
@@ -249,7 +282,8 @@ class TaskReader:
                 if error.code() is not StatusCode.NOT_FOUND:
                     raise
             if not self._may_send:
-                return await self._lost()
+                return self._failed(_TASK_LOST)
+        await self._catch_up(client)
         if self._stop:
             return self._stopped()
         previous = self._previous.id if self._previous else ""
@@ -259,11 +293,20 @@ class TaskReader:
         except AioRpcError as error:
             if error.code() is not StatusCode.NOT_FOUND or len(self._history) == 1:
                 raise
-        return await self._lost()  # The message answers a question that the actor has forgotten.
+        return self._failed(_TASK_LOST)  # The message answers a question that the actor has forgotten.
 
-    async def _lost(self) -> StreamResponse:
-        await asyncio.to_thread(self._log.tasks.mark_lost, self._task.key)
-        return self._failed(_TASK_LOST)
+    async def _catch_up(self, client: ActorClient) -> None:
+        """Give the actor the turns that it lost, including a question that this task's message answers."""
+        tasks, earlier_events = self._log.tasks, self._appender.last - 1
+        try:
+            await restore_turns(client, tasks, self._instance.id, self._previous)
+            if earlier_events and await client.count_events(self._task.id) < earlier_events:
+                await client.restore(await asyncio.to_thread(tasks.events, self._task.key, 0, earlier_events))
+        except AioRpcError as error:
+            if error.code() is not StatusCode.UNIMPLEMENTED:
+                raise
+            if self._reverted:
+                self._lost_turns += await mark_lost_turns(client, tasks, self._instance.id, self._previous)
 
     async def _issue_token(self) -> str:
         """Return the actor's token for calling Dedicated sub-agents, creating it on first use.
@@ -350,19 +393,6 @@ class TaskReader:
                 return
             await asyncio.sleep(self._limits.poll_interval)
 
-    async def _record_lost_turns(self, client: ActorClient) -> None:
-        """Flag the earlier tasks that the actor forgot in a crash, so that clients can see which they are.
-
-        Tasks are checked newest first, stopping at the first one that the actor still has.
-        """
-        tasks, task = self._log.tasks, self._previous
-        while task is not None:
-            if task.dispatched and not task.lost:
-                if await _remembers(client, task.id):
-                    return
-                await asyncio.to_thread(tasks.mark_lost, task.key)
-            task = await asyncio.to_thread(tasks.find_previous, self._instance.id, task)
-
     def _failed(self, failure: Failure) -> StreamResponse:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)
 
@@ -375,13 +405,8 @@ class TaskReader:
         return event
 
 
-async def _remembers(client: ActorClient, task_id: str) -> bool:
-    try:
-        async with aclosing(client.subscribe(task_id)) as stream:
-            await anext(stream, None)
-    except AioRpcError as error:
-        if error.code() is StatusCode.NOT_FOUND:
-            return False
-        if error.code() not in _PERMANENT_CODES:  # Other runtimes reject subscriptions to finished tasks.
-            raise
-    return True
+def _was_lost(task: StoredTask) -> bool:
+    """Return whether a crash of the actor ended a task."""
+    result = a2a_pb2.Task.FromString(task.result or b"")
+    failure = protocol.read_failure(result.status)
+    return failure is not None and failure.reason == _TASK_LOST.reason

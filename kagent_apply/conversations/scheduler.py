@@ -28,6 +28,9 @@ _MAX_PAUSE_SECONDS: Final = 0.1
 _PAUSE_SECONDS_PER_TASK: Final = 0.0005
 _RELEASE_SECONDS: Final = 2.0
 _CHECKS_PER_TIMEOUT: Final = 15
+_MAX_SUSPENSIONS: Final = 16
+"""Half of the threads of `Actors`, so that the others can wake actors."""
+_SUSPEND_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
 
 
 class Scheduler:
@@ -37,6 +40,7 @@ class Scheduler:
         self._log, self._tasks, self._actors, self._limits = log, log.tasks, actors, limits
         self._readers: dict[int, TaskReader] = {}
         self._loops: list[asyncio.Task[None]] = []
+        self._suspensions: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
         """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
@@ -59,9 +63,9 @@ class Scheduler:
         """
         self._log.close()
         readers = [reader.running for reader in self._readers.values()]
-        for job in (*self._loops, *readers):
+        for job in (*self._loops, *self._suspensions, *readers):
             job.cancel()
-        await asyncio.gather(*self._loops, *readers, return_exceptions=True)
+        await asyncio.gather(*self._loops, *self._suspensions, *readers, return_exceptions=True)
         with suppress(StoreError, TimeoutError):  # The leases will expire instead.
             async with asyncio.timeout(_RELEASE_SECONDS):
                 await asyncio.to_thread(self._log.release)
@@ -125,17 +129,30 @@ class Scheduler:
         return OpenTask(member.instance, stored, events)
 
     async def _suspend_idle(self) -> None:
-        idle, lease = self._limits.idle_timeout, self._limits.lease_seconds
-        while claimed := await asyncio.to_thread(self._tasks.claim_idle, idle, lease):
-            instance, paths = claimed
-            suspending = asyncio.create_task(self._suspend(instance, paths))
-            try:
-                while not (await asyncio.wait([suspending], timeout=lease / 3))[0]:
-                    await asyncio.to_thread(self._tasks.renew_idle, instance.id, lease)
-            finally:
-                suspending.cancel()
+        """Start suspending idle instances. Each gets its own job, so that a slow one delays no other."""
+        limits = self._limits
+        seconds = limits.idle_timeout, limits.lease_seconds, limits.approval_seconds
+        while claimed := await asyncio.to_thread(self._tasks.claim_idle, *seconds):
+            job = asyncio.create_task(self._suspend_under_lease(*claimed))
+            self._suspensions.add(job)
+            job.add_done_callback(self._suspensions.discard)
+            if len(self._suspensions) >= _MAX_SUSPENSIONS:
+                await asyncio.wait(self._suspensions, return_when=asyncio.FIRST_COMPLETED)
+
+    async def _suspend_under_lease(self, instance: Instance, paths: list[str]) -> None:
+        limits = self._limits
+        suspending = asyncio.create_task(self._suspend(instance, paths))
+        try:
+            while not (await asyncio.wait([suspending], timeout=limits.lease_seconds / 3))[0]:
+                await asyncio.to_thread(self._tasks.renew_idle, instance.id, limits.lease_seconds)
             suspended = paths if suspending.result() else None
-            await asyncio.to_thread(self._tasks.release_idle, instance.id, idle, suspended)
+            await asyncio.to_thread(
+                self._tasks.release_idle, instance.id, limits.idle_timeout, suspended, limits.approval_seconds
+            )
+        except Exception as error:  # The lease expires, and the instance is claimed again.
+            _SUSPEND_FAILURES.report(error)
+        finally:
+            suspending.cancel()
 
     async def _suspend(self, instance: Instance, paths: list[str]) -> bool:
         if self._limits.whole_instances and "" not in paths:

@@ -16,6 +16,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 from a2a.types import a2a_pb2
+from google.protobuf.json_format import MessageToDict
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -25,7 +26,7 @@ from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import StoreError
 from kagent_runtime import usage
-from kagent_runtime.protocol import CALL_ID_KEY, read_failure, reply_text
+from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, read_failure, reply_text
 
 if TYPE_CHECKING:
     from mcp.types import CallToolRequestParams
@@ -117,7 +118,7 @@ class _BindingServer:
     path: str
     description: str
     interrupted: bool = False
-    used: dict[str, Any] | None = None
+    meta: dict[str, Any] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # The SDK is slow to import. Keep that out of the server's startup and off the event loop.
@@ -132,8 +133,9 @@ class _BindingServer:
 
         async def call_tool(_context: object, params: CallToolRequestParams) -> types.CallToolResult:
             text, failed = await self._invoke(params)
-            meta = {usage.EXTENSION: self.used} if self.used else None
-            return types.CallToolResult(content=[types.TextContent(text=text)], is_error=failed, _meta=meta)
+            return types.CallToolResult(
+                content=[types.TextContent(text=text)], is_error=failed, _meta=self.meta
+            )
 
         async def send_result(message: Message) -> None:
             if not self.interrupted:
@@ -174,7 +176,10 @@ class _BindingServer:
         except ConversationError as error:
             self.interrupted = error.status == "UNAVAILABLE"
             return f"The agent did not accept the task: {error.reason}.", True
-        self.used = usage.read_usage(task.metadata).payload()
+        self.meta = {
+            usage.EXTENSION: usage.read_usage(task.metadata).payload(),
+            NOTICES_KEY: MessageToDict(task.metadata).get(NOTICES_KEY, []),
+        }
         if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
             return reply_text(task) or "The agent finished without a reply.", False
         if failure := read_failure(task.status):

@@ -85,6 +85,12 @@ _LOGGER: Final = logging.getLogger(__name__)
 
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
+_APPROVAL_SECONDS: Final = 900.0
+"""How long an actor on Substrate stays awake for an approval, which is valid only in its MCP session.
+
+This must be less than the 30 minutes for which a draining worker waits.
+"""
+
 # Background work gets time to finish, but an unresponsive API server must not block shutdown.
 _MIN_CONTROLLER_STOP_SECONDS: Final = 0.4
 _MAX_CONTROLLER_STOP_SECONDS: Final = 3.0
@@ -169,7 +175,11 @@ def _build_components(
     )
     whole_instances = not settings.embedded  # Only an external Substrate can run out of workers.
     actors = Actors(store, drivers, timeout=settings.substrate_timeout, whole_instances=whole_instances)
-    task_limits = TaskLimits(idle_timeout=settings.idle_timeout, whole_instances=whole_instances)
+    task_limits = TaskLimits(
+        idle_timeout=settings.idle_seconds,
+        approval_seconds=0 if settings.embedded else _APPROVAL_SECONDS,
+        whole_instances=whole_instances,
+    )
     conversations = Conversations(tasks, store, actors, task_limits, reporter.on_task)
     checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)
     checkpoints = Checkpoints(operations, instrument_store(checkpoint_store, metrics, NoOpTracer()))

@@ -108,8 +108,11 @@ class Settings(BaseModel):
     on_new_revision: Literal["keep", "update"] = _instances(
         "keep", "ACTION", "`keep` an instance's revision, or `update` it before its next turn."
     )
-    idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] = _instances(
-        900.0, "SECONDS", "Pause an idle instance until its next message; 0 disables."
+    idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] | None = _instances(
+        None,
+        "SECONDS",
+        "Pause an idle instance until its next message; 0 disables. Default: 10 with --substrate-router,"
+        " otherwise 900.",
     )
     delete_idle_after: Duration | None = _instances(
         None, "DURATION", "Delete instances unused for this long, such as `12h` or `30d`."
@@ -207,6 +210,12 @@ class Settings(BaseModel):
     def poll_seconds(self) -> float:
         """The interval between polls of the Git ref or the cluster."""
         return min(self.poll, 10.0) if self.cluster else self.poll
+
+    @property
+    def idle_seconds(self) -> float:
+        """The effective `idle_timeout`. On Substrate, a turn's files are safe only after a suspend."""
+        default = 10.0 if self.substrate_router else 900.0
+        return default if self.idle_timeout is None else self.idle_timeout
 
     @property
     def embedded(self) -> bool:

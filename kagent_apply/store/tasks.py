@@ -404,11 +404,14 @@ class TaskStore:
         """Release all task leases of `holder`, so that other replicas can take over immediately."""
         self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
 
-    def claim_idle(self, idle_seconds: float, lease_seconds: float) -> tuple[Instance, list[str]] | None:
+    def claim_idle(
+        self, idle_seconds: float, lease_seconds: float, approval_seconds: float = 0
+    ) -> tuple[Instance, list[str]] | None:
         """Find and lease an instance whose idle actors should be suspended, or return None.
 
         Return the instance and the sub-agent paths of its actors that have been idle for `idle_seconds`.
         `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
+        A task that waits for input counts as running for its first `approval_seconds`.
         """
         due = SELECT_INSTANCE.where(
             INSTANCE.c.revision_key.is_not(None),  # Excludes deleted instances by using the index.
@@ -424,7 +427,7 @@ class TaskStore:
                 return None
             lease = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
             connection.execute(lease, {"instance_id": row["id"]})
-            idle = _seconds_idle(connection, row["id"])
+            idle = _seconds_idle(connection, row["id"], approval_seconds)
             return read_instance(row), [path for path in idle if idle[path] >= idle_seconds]
 
         return self.database.write(write) if self._read(due) else None
@@ -434,7 +437,13 @@ class TaskStore:
         statement = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
         self._write(statement, instance_id=instance_id)
 
-    def release_idle(self, instance_id: str, idle_seconds: float, suspended: Collection[str] | None) -> None:
+    def release_idle(
+        self,
+        instance_id: str,
+        idle_seconds: float,
+        suspended: Collection[str] | None,
+        approval_seconds: float = 0,
+    ) -> None:
         """Release the lease for suspending an instance's idle actors, and schedule the next idle check.
 
         `suspended` has the sub-agent paths of the suspended actors, or is None if suspending
@@ -444,7 +453,7 @@ class TaskStore:
         def write(connection: Connection) -> None:
             awake = [
                 0.0 if suspended is None else seconds
-                for path, seconds in _seconds_idle(connection, instance_id).items()
+                for path, seconds in _seconds_idle(connection, instance_id, approval_seconds).items()
                 if path not in (suspended or ()) or seconds < idle_seconds
             ]
             values = {"suspending_until": None, "active_at": Now() - max(awake) if awake else None}
@@ -522,12 +531,13 @@ def _request_stop(connection: Connection, keys: Sequence[int], stop: Stop) -> No
         connection.execute(statement, {"keys": keys})
 
 
-def _seconds_idle(connection: Connection, instance_id: str) -> dict[str, float]:
+def _seconds_idle(connection: Connection, instance_id: str, approval_seconds: float) -> dict[str, float]:
     """Lock an instance, and return each actor's idle time: the seconds since its last task or operation."""
     instance = {"instance_id": instance_id}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
     now = connection.execute(select(Now())).scalar_one()
-    last_used = func.coalesce(TASK.c.ended_at, case((_WAITING, TASK.c.held_until)), now)
+    is_unanswered = _WAITING & (TASK.c.held_until <= now - approval_seconds)
+    last_used = func.coalesce(TASK.c.ended_at, case((is_unanswered, TASK.c.held_until)), now)
     query = select(TASK.c.path, func.max(last_used)).where(_OF_INSTANCE)
     used = {found[0]: found[1] for found in connection.execute(query.group_by(TASK.c.path), instance)}
     paths = [member.path for member in read_instance(row).members]

@@ -7,6 +7,7 @@ import copy
 from collections.abc import Mapping
 from functools import cache, cached_property
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 from pydantic_ai import exceptions
@@ -17,12 +18,13 @@ from pydantic_ai.tools import ToolDefinition
 
 from kagent_runtime.approvals import Decision
 from kagent_runtime.config import AgentConfig, Compaction, OutputConfig
-from kagent_runtime.engine import ApprovalRequiredError, Progress, Turn, TurnError
+from kagent_runtime.engine import ApprovalRequiredError, Progress, Turn, TurnError, history_path
 from kagent_runtime.providers import REJECTED_INPUT, model_error
 from kagent_runtime.python.compaction import Compactor
 from kagent_runtime.python.history import History, Outcome, read_arguments, record_partial_reply
 from kagent_runtime.python.models import create_model, import_provider
 from kagent_runtime.python.requests import ModelCaller
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, ToolError, shared_tool
 from kagent_runtime.tracing import span
@@ -43,6 +45,10 @@ class PythonEngine:
             from kagent_runtime.output import write_output
 
             await write_output(reply, output, turn, lambda text: self._main.answer(text, progress))
+
+    def restore(self, past: PastTurn, directory: Path) -> None:
+        """Append a lost turn to the saved conversation."""
+        self._main.restore(past, directory)
 
 
 class _Agent:
@@ -83,6 +89,15 @@ class _Agent:
                 tools, notes = await self._toolbox.open(self.config, children, progress)
                 return await _Conversation(self, tools, notes, progress).run(prompt)
 
+    def restore(self, past: PastTurn, directory: Path) -> None:
+        for child in self._children:
+            child.restore(past, directory)
+        if past.agent == self.binding:
+            path = history_path(directory, self.binding)
+            history = self.read_history(path)
+            history.add_past_turn(past)
+            history.write(path)
+
     def includes(self, binding: str) -> bool:
         """Return whether the name `binding` refers to this agent or one of its sub-agents."""
         return binding == self.binding or any(child.includes(binding) for child in self._children)
@@ -96,8 +111,7 @@ class _Conversation:
 
     def __init__(self, agent: _Agent, tools: Mapping[str, AgentTool], notes: str, progress: Progress) -> None:
         self._agent, self._tools, self._progress = agent, tools, progress
-        name = f"shared/{agent.binding}.json" if agent.binding else "main.json"
-        self._path = progress.turn.directory / "history" / name
+        self._path = history_path(progress.turn.directory, agent.binding)
         self._history = agent.read_history(self._path)
         self._caller = ModelCaller(agent.model, agent.config.stream, progress.turn, self._show)
         summarizer = ModelCaller(agent.summarizer, agent.config.stream, progress.turn)

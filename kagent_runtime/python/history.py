@@ -27,6 +27,7 @@ from pydantic_ai.messages import (
 )
 
 from kagent_runtime.engine import TurnError, write_durably
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.tools import legal_name, shorten
 
 _NO_REPLY: Final = "(This turn ended without a reply.)"
@@ -109,6 +110,18 @@ class History(BaseModel):
         part = ToolReturnPart(call.tool_name, _join_surrogates(text), call.tool_call_id, outcome=outcome)
         earlier = self.messages.pop().parts if isinstance(self.messages[-1], ModelRequest) else ()
         self.messages.append(ModelRequest([*earlier, part]))
+
+    def add_past_turn(self, past: PastTurn) -> None:
+        """Append a turn that the actor lost."""
+        self.add_prompt(past.prompt)
+        parts = [ToolCallPart(legal_name(call.name), call.arguments, call.id) for call in past.calls]
+        self.add_response(ModelResponse(parts))
+        for call, part in zip(past.calls, parts, strict=True):
+            if call.is_waiting:
+                self.paused.append(call.id)
+            else:
+                self.add_result(part, call.result, "failed" if call.failed else "success")
+        self.add_response(ModelResponse([TextPart(past.reply)]))
 
     def open_calls(self) -> list[ToolCallPart]:
         """Return the tool calls of the latest response that have no result yet."""

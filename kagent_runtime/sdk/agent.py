@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import json
+from pathlib import Path
 from typing import Final
 
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import Progress, Turn
 from kagent_runtime.output import write_output
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.sdk.session import Session
 from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, ToolError, shared_tool
@@ -37,6 +39,11 @@ class SdkEngine:
             await write_output(
                 reply, output, turn, lambda text: self._answer(self._config, "", text, progress)
             )
+
+    def restore(self, past: PastTurn, directory: Path) -> None:
+        """Append a lost turn to the saved conversation."""
+        if not past.agent or any(member.name == past.agent for member in self._config.members()):
+            self._session_type.restore(past, directory)
 
     async def _answer(self, config: AgentConfig, binding: str, prompt: str, progress: Progress) -> str:
         """Send `prompt` to an agent, or resume the agent if the user approved or denied its tool calls."""

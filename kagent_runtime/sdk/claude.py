@@ -8,8 +8,10 @@ import json
 import logging
 import os
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, cast
+from uuid import uuid4
 
 from claude_agent_sdk import (
     ClaudeAgentOptions,
@@ -25,7 +27,9 @@ from mcp.server import Server
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError, redact
 from kagent_runtime.providers import api_key, reason_for_status
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.sdk.session import Session, ToolResult, cli_environment
+from kagent_runtime.tools import legal_name
 
 _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Continue.</system-reminder>"
@@ -100,6 +104,18 @@ class ClaudeSession(Session):
     def is_prompt(self, entry: Mapping[str, Any]) -> bool:
         """Return whether a line of the transcript is a message from the user."""
         return entry["type"] == "user" and isinstance(entry["message"]["content"], str)
+
+    @staticmethod
+    def add_past_turn(past: PastTurn, entries: list[dict[str, Any]]) -> None:
+        """Append a turn as lines of a transcript."""
+        _append_line(entries, "user", past.prompt)
+        for call in past.calls:
+            use = {"id": call.id, "name": legal_name(call.name), "input": call.arguments}
+            result = {"tool_use_id": call.id, "content": call.result, "is_error": call.failed}
+            _append_line(entries, "assistant", [{"type": "tool_use", **use}])
+            _append_line(entries, "user", [{"type": "tool_result", **result}])
+        if past.reply:
+            _append_line(entries, "assistant", [{"type": "text", "text": past.reply}])
 
     def _options(self, home: Path) -> ClaudeAgentOptions:
         prompt_file = home / "prompt.txt"  # other users of the machine could read a command-line argument
@@ -198,6 +214,22 @@ class _TranscriptStore:
                 entry.update(json.loads(redact(json.dumps(entry))))
         self._session.history.entries += entries
         self._session.save()
+
+
+def _append_line(entries: list[dict[str, Any]], role: str, content: object) -> None:
+    """Add a message to a transcript. Claude Code follows `parentUuid` back from the newest line."""
+    parent = next((entry for entry in reversed(entries) if "uuid" in entry), {})
+    line_id = str(uuid4())
+    entries.append(
+        {
+            "type": role,
+            "uuid": line_id,
+            "parentUuid": parent.get("uuid"),
+            "sessionId": parent.get("sessionId", line_id),
+            "timestamp": datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+            "message": {"id": line_id, "role": role, "content": content},
+        }
+    )
 
 
 async def _interrupt(client: ClaudeSDKClient) -> None:

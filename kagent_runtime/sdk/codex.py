@@ -20,7 +20,9 @@ from pydantic import RootModel
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.providers import api_key, reason_for_status
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.sdk.session import INTERRUPTED, Session, ToolResult, cli_environment
+from kagent_runtime.tools import legal_name
 
 _BATCH_SECONDS: Final = 5.0
 """How long a tool call waits for the rest of the model's response, which may never arrive."""
@@ -157,6 +159,19 @@ class CodexSession(Session):
     def is_prompt(self, entry: Mapping[str, Any]) -> bool:
         """Return whether an input item is a message from the user."""
         return entry.get("role") == "user"
+
+    @staticmethod
+    def add_past_turn(past: PastTurn, entries: list[dict[str, Any]]) -> None:
+        """Append a turn as input items."""
+        prompt = [{"type": "input_text", "text": past.prompt}]
+        entries.append({"type": "message", "role": "user", "content": prompt})
+        for call in past.calls:
+            function = {"name": legal_name(call.name), "arguments": json.dumps(call.arguments)}
+            entries.append({"type": "function_call", "call_id": call.id, **function})
+            entries.append({"type": "function_call_output", "call_id": call.id, "output": call.result})
+        if past.reply:
+            reply = [{"type": "output_text", "text": past.reply}]
+            entries.append({"type": "message", "role": "assistant", "content": reply})
 
     async def _start_thread(self, client: _Client) -> str:
         params = {

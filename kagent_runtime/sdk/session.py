@@ -13,16 +13,17 @@ import os
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, Final
 
 from kagent_runtime.approvals import Decision
 from kagent_runtime.config import AgentConfig
-from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, write_durably
+from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, history_path, write_durably
 from kagent_runtime.providers import REJECTED_INPUT, model_error
-from kagent_runtime.tools import AgentTool, ToolError
+from kagent_runtime.replay import PastTurn
+from kagent_runtime.tools import AgentTool, ToolError, legal_name
 
 _INHERITED: Final = re.compile(
     r"PATH|LANG|TZ|(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|GOOGLE)_.*|OPENAI_ORGANIZATION",
@@ -78,9 +79,7 @@ class Session(ABC):
         self.config = config
         self.tools = tools
         self.usage = progress.turn.usage
-        self._path = (
-            progress.turn.directory / "history" / (f"shared/{binding}.json" if binding else "main.json")
-        )
+        self._path = history_path(progress.turn.directory, binding)
         self.history = _read_history(self._path)
         self._binding = binding
         self._progress = progress
@@ -89,6 +88,21 @@ class Session(ABC):
         self._reply = ""
         self._error: Exception | None = None
         self._calls: dict[str, asyncio.Task[ToolResult]] = {}  # the latest response's tool calls, by ID
+
+    @classmethod
+    def restore(cls, past: PastTurn, directory: Path) -> None:
+        """Append a turn that the actor lost to the conversation saved in `directory`."""
+        path = history_path(directory, past.agent)
+        history = _read_history(path)
+        cls.add_past_turn(past, history.entries)
+        waiting = [call for call in past.calls if call.is_waiting]
+        history.paused = {call.id: (legal_name(call.name), call.arguments) for call in waiting}
+        write_durably(path, json.dumps(asdict(history)).encode())
+
+    @staticmethod
+    @abstractmethod
+    def add_past_turn(past: PastTurn, entries: list[dict[str, Any]]) -> None:
+        """Append a turn to `entries`, in the CLI's own format."""
 
     @abstractmethod
     async def converse(self, prompt: str | None, home: Path) -> None:

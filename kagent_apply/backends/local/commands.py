@@ -247,6 +247,7 @@ def build_environment(
         **variables,
         "HOME": str(workspace.data),
         "KAGENT_DATA_DIR": str(workspace.data),
+        "KAGENT_EXIT_ON_SIGTERM": "1",
         "TMPDIR": str(workspace.scratch),
         READYZ_PORT: str(workspace.ports.ready),
     }

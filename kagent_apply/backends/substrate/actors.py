@@ -377,7 +377,9 @@ class Transition:
             raise DriverUnavailableError(driver_error.message, _TIMEOUT_HINT)
         if error.code in AMBIGUOUS_CODES:
             return self._poll(driver_error)
-        if error.code not in {"FAILED_PRECONDITION", "NOT_FOUND"}:
+        # `ate.dev/v1alpha1` answers INVALID_ARGUMENT to suspending an actor whose start was interrupted.
+        is_wrong_state = error.code == "INVALID_ARGUMENT" and actor.state is ActorState.RESUMING
+        if error.code not in {"FAILED_PRECONDITION", "NOT_FOUND"} and not is_wrong_state:
             raise driver_error
         current = self.find()
         if current.state is actor.state:

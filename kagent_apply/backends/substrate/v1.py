@@ -44,6 +44,8 @@ from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 POLICY_NAME: Final = "default"
 """Substrate allows one egress policy per actor, always with this name."""
 
+_LOST_STATES: Final = frozenset({ActorState.CRASHED, ActorState.REVERTING})
+
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
@@ -116,8 +118,8 @@ class V1Driver(ControlDriver):
                 "the address of Substrate's router is not configured",
                 "start the server with `--substrate-router`",
             )
-        reverted = actor.state in {ActorState.CRASHED, ActorState.REVERTING}
-        if actor.state is ActorState.CRASHED:
+        reverted = actor.state in _LOST_STATES
+        if reverted:
             actor = self._revert(actor, self._begin(timeout))
         if actor.state is not ActorState.RUNNING:
             actor = self.resume(self.restrict(actor, member, timeout), timeout)
@@ -127,18 +129,30 @@ class V1Driver(ControlDriver):
             )
         return self._router, reverted
 
-    def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
-        """Restore a crashed actor to its last snapshot.
+    def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
+        if actor.state is ActorState.REVERTING:
+            deadline = self._begin(timeout)
+            if (actor := self._require_actor(actor, deadline)).state is ActorState.REVERTING:
+                actor = self._revert(actor, deadline)
+            timeout = deadline.remaining()
+        return super()._transition(goal, actor, timeout)
 
-        The RevertActor call is never retried. If the actor had been restarted in the meantime, a second
-        call would roll it back again and discard its new state.
+    def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
+        """Restore a crashed actor to its last snapshot, or finish a revert that failed halfway.
+
+        The actor is read before each call, because RevertActor would also roll back one that runs again.
         """
         request = ateapi_v1_pb2.RevertActorRequest(actor=object_ref(actor.name))
         call = Call("RevertActor", describe_actor(actor.name), request, ateapi_v1_pb2.RevertActorResponse)
-        reply = call_once(self._transport, call, deadline)
-        found = self._require_actor(actor, deadline)
-        if isinstance(reply, StatusError) and found.state is ActorState.CRASHED:
-            raise to_driver_error(call.method, call.subject, reply)
+        reply = None
+        while (found := self._require_actor(actor, deadline)).state in _LOST_STATES:
+            if isinstance(reply, StatusError) and reply.code not in AMBIGUOUS_CODES:
+                raise to_driver_error(call.method, call.subject, reply)
+            reply = call_once(self._transport, call, deadline)
+            if not isinstance(reply, StatusError):
+                return self._require_actor(actor, deadline)
+            if not deadline.pause():
+                raise to_driver_error(call.method, call.subject, reply)
         return found
 
     def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:

@@ -68,6 +68,7 @@ class RuntimeProcess:
             "HOME": str(scratch),
             "TMPDIR": str(scratch),
             "KAGENT_DATA_DIR": str(self.data),
+            "KAGENT_EXIT_ON_SIGTERM": "1",
             "PORT": str(port),
             "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{port}",
             "KAGENT_READYZ_PORT": str(probe_port),

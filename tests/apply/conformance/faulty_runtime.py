@@ -12,6 +12,7 @@ from unittest.mock import patch
 
 from kagent_runtime import process
 from kagent_runtime.engine import Engine, Turn
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.tasks import Actor
 
 FAULT = sys.argv[1]
@@ -20,6 +21,9 @@ FAULT = sys.argv[1]
 class FaultyEngine:
     def __init__(self, engine: Engine) -> None:
         self.engine, self.skills = engine, engine.skills
+
+    def restore(self, past: PastTurn, directory: Path) -> None:
+        self.engine.restore(past, directory)
 
     async def run(self, turn: Turn) -> None:
         if FAULT == "ignores-denials":

@@ -51,11 +51,13 @@ class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
         self.cuts = 0
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        def forward(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
+        def forward(requests: Iterator[bytes], context: grpc.ServicerContext) -> Iterator[bytes]:
             headers: dict[str, Any] = dict(context.invocation_metadata())
-            method: Any = self._route(headers[protocol.ACTOR_HEADER]).unary_stream(details.method)
+            method: Any = self._route(headers[protocol.ACTOR_HEADER]).stream_stream(details.method)
             is_short = self.is_cutting and details.method.endswith("/SubscribeToTask")
-            call = method(request, metadata=list(headers.items()), timeout=0.5 if is_short else TIMEOUT)
+            call = method(
+                iter(list(requests)), metadata=list(headers.items()), timeout=0.5 if is_short else TIMEOUT
+            )
             context.add_callback(call.cancel)
             try:
                 if self.is_cutting and details.method.endswith("/SendStreamingMessage"):
@@ -66,7 +68,7 @@ class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
                 self.cuts += error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
                 context.abort(error.code(), "upstream error")
 
-        return grpc.unary_stream_rpc_method_handler(forward)
+        return grpc.stream_stream_rpc_method_handler(forward)
 
 
 class Fleet:

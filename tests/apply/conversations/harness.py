@@ -27,6 +27,7 @@ from kagent_apply.store.tasks import TaskStore
 from kagent_runtime import protocol
 from kagent_runtime.approvals import ToolCall
 from kagent_runtime.engine import ApprovalRequiredError, Turn
+from kagent_runtime.replay import PastTurn
 from kagent_runtime.server import create_server, read_header
 from kagent_runtime.tasks import Actor
 from tests.apply.store.builders import insert_ready
@@ -72,7 +73,11 @@ class GatedEngine:
         self.turns: dict[str, Turn] = {}
         self.started: list[str] = []
         self.canceled: list[str] = []
+        self.restored: list[str] = []
         self.gate = asyncio.Event()
+
+    def restore(self, past: PastTurn, _directory: Path) -> None:
+        self.restored.append(past.reply)
 
     async def run(self, turn: Turn) -> None:
         for decision in turn.decisions:

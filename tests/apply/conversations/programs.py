@@ -6,20 +6,24 @@ import asyncio
 import gc
 import os
 import threading
+from contextlib import closing
 from functools import partial
 from importlib import import_module
+from operator import methodcaller
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 from kagent_apply.cli.conformance.model import scripted_model
-from kagent_apply.conversations import conversations, scheduler
+from kagent_apply.conversations import conversations, reader, scheduler
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.server import components
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.schema import INSTANCE
+from kagent_apply.store.sql import open_store
 from kagent_runtime import process
 from kagent_runtime.config import AgentConfig, ModelConfig
 from kagent_runtime.engine import Turn
@@ -47,9 +51,16 @@ def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
         directory = child.directory / name
         directory.mkdir(mode=0o700, exist_ok=True)
         fork_server_program.expire_leases(store_url(settings, directory), "task", f"{name}:%")
+        if order.get("without_catching_up"):
+            patch.object(reader, "restore_turns", AsyncMock()).start()
+        # The dead server may have been suspending an instance.
+        with closing(open_store(store_url(settings, directory))) as store:
+            store.database.write(methodcaller("execute", INSTANCE.update().values(suspending_until=None)))
         with (
             patch.object(
-                components, "TaskLimits", partial(TaskLimits, lease_seconds=120, poll_interval=0.03)
+                components,
+                "TaskLimits",
+                partial(TaskLimits, lease_seconds=120, poll_interval=0.03, **order.get("limits", {})),
             ),
             patch.object(
                 scheduler, "_CHECKS_PER_TIMEOUT", 1200

@@ -119,12 +119,12 @@ async def test_approval_is_not_repeated_to_a_restored_actor(h: Harness) -> None:
 
 
 @with_harness
-async def test_answer_to_a_forgotten_question_fails(h: Harness) -> None:
+async def test_answer_to_a_forgotten_question_restores_it(h: Harness) -> None:
     task = await h.ask("ask delete")
     h.actors[""] = Actor(h.engine, h.actors[""].directory / "empty")
     await h.gateway.send(h.instance, approval(task))
-    assert outcome(await h.wait(task.id)) == "FAILED TASK_LOST"
-    assert h.engine.started == ["ask delete"]
+    assert outcome(await h.wait(task.id)) == "COMPLETED"
+    assert h.engine.started == ["ask delete", "delete"]
 
 
 @with_harness

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator
 from operator import methodcaller
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
@@ -22,6 +22,7 @@ from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.schema import TASK
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
 from kagent_runtime.protocol import NOTICES_KEY, Activity, event_number, reply_text, status_event
+from kagent_runtime.server import create_server
 from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete, insert_ready, with_state
@@ -249,7 +250,9 @@ async def test_failed_and_unconfirmed_commits_lose_nothing(h: Harness) -> None:
 
 
 @with_harness
-async def test_revert_records_lost_turns_and_replays_nothing(h: Harness) -> None:
+async def test_runtime_that_cannot_catch_up_has_its_lost_turns_reported(h: Harness) -> None:
+    with patch("kagent_runtime.protocol.HISTORY_SERVICE", "unknown.Service"):
+        await h.listen(create_server(h.resolve))
     await h.ask("kept")
     snapshot = h.snapshot()
     await h.ask("lost")
@@ -257,7 +260,7 @@ async def test_revert_records_lost_turns_and_replays_nothing(h: Harness) -> None
     h.actors[""], h.reverted = snapshot, True
     await h.restart()
     assert outcome(await h.wait(task)) == "FAILED TASK_LOST"
-    await h.ask("next")
+    assert NOTICES_KEY in (await h.ask("next")).metadata
     page = await h.gateway.list_tasks(h.instance, ListTasksRequest())
     assert [task.history[0].parts[0].text for task in page.tasks if LOST_KEY in task.metadata] == [
         "wait",
@@ -323,14 +326,42 @@ async def test_message_that_never_arrived_is_not_mistaken_for_a_restore(h: Harne
 
 
 @with_harness
-async def test_turns_that_an_update_reverted_are_marked_as_lost(h: Harness) -> None:
-    kept = await h.ask("kept")
-    snapshot, lost = h.snapshot(), await h.ask("lost")
+async def test_turns_lost_without_a_reported_crash_are_restored_once(h: Harness) -> None:
+    await h.ask("kept")
+    snapshot = h.snapshot()
+    await h.ask("first")
+    h.error = DriverRejectedError("rejected", "fix")
+    await h.ask("never arrived")
+    h.error = None
+    await h.ask("second")
     h.actors[""] = snapshot
-    h.store.database.write(methodcaller("execute", TASK.update().values(revision="earlier")))
+    assert [NOTICES_KEY in (await h.ask(text)).metadata for text in "ab"] == [True, False]
+    assert h.engine.restored == ["first", "second"]
+    assert h.engine.started == ["kept", "first", "second", "a", "b"]
+
+
+@with_harness
+async def test_canceled_approval_is_not_mistaken_for_a_loss(h: Harness) -> None:
+    await h.gateway.cancel(h.instance, (await h.ask("ask delete")).id)
     assert NOTICES_KEY not in (await h.ask("next")).metadata
-    tasks = [await h.gateway.get(h.instance, it.id) for it in (kept, lost)]
-    assert [LOST_KEY in task.metadata for task in tasks] == [False, True]
+
+
+@with_harness
+async def test_waiting_approval_keeps_its_actor_awake(h: Harness) -> None:
+    task = await h.ask("ask delete")
+    await h.restart(idle_timeout=0.05, approval_seconds=600)
+    await until(lambda: h.suspended.count(CHILD) >= 3)
+    assert "" not in h.suspended
+    await h.gateway.cancel(h.instance, task.id)
+    await until(lambda: "" in h.suspended)
+
+
+@with_harness
+async def test_slow_suspension_delays_no_other_instance(h: Harness) -> None:
+    insert_ready(h.store)
+    with patch.object(h, "suspend", new=Mock(side_effect=lambda *_: h.engine.gate.wait())) as suspend:
+        await h.restart(idle_timeout=0.05)
+        await until(lambda: suspend.call_count == 2)
 
 
 @with_harness

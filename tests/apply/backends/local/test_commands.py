@@ -121,6 +121,7 @@ def test_environment_uses_local_ports() -> None:
     missing_bundle = {name for name, value in wanted.items() if value.startswith("/run/kagent/egress")}
     assert len(missing_bundle) == 6
     assert set(got) == (set(wanted) - missing_bundle) | {
+        "KAGENT_EXIT_ON_SIGTERM",
         "KAGENT_DATA_DIR",
         "PATH", "LANG", "HOME", "TMPDIR", "KAGENT_READYZ_PORT"
     }  # fmt: skip

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -21,6 +22,24 @@ SUSPENDING, RESUMING, CRASHED = (
     api.ACTOR_STATE_RESUMING,
     api.ACTOR_STATE_CRASHED,
 )
+REVERTING = api.ACTOR_STATE_REVERTING
+
+
+class Sandboxes:
+    """What runs on the workers: by default, nothing. See `workers.Workers`. Arguments are resource names."""
+
+    def start(self, actor: str, template: api.ActorTemplate, /) -> None:
+        """Start an actor from its last snapshot."""
+
+    def save(self, _actor: str, /) -> bool:
+        """Stop an actor and take a snapshot. Return False if its process had exited."""
+        return True
+
+    def discard(self, actor: str, /) -> None:
+        """Stop an actor and delete everything since its last snapshot."""
+
+    def copy(self, source: str, target: str, /) -> None:
+        """Copy a snapshot between an actor and a tag."""
 
 
 class V1Control(FakeControl):
@@ -36,6 +55,10 @@ class V1Control(FakeControl):
         self.policies: dict[Key, api.EgressPolicy] = {}
         self.tags: dict[Key, api.Tag] = {}
         self.golden = True
+        self.failing_goldens = 0
+        self.failing_reverts = 0
+        self.sandboxes = Sandboxes()
+        self.moving = threading.RLock()
         self.preview_gates = {"PerTemplateSnapshotLocation"}
         self.ends: dict[str, int] = {"ResumeActor": RUNNING, "SuspendActor": SUSPENDED}
         self.next_state: Callable[[int], int] = lambda state: state
@@ -65,6 +88,13 @@ class V1Control(FakeControl):
 
     def busy_workers(self) -> int:
         return sum(actor.status.state not in {SUSPENDED, CRASHED} for actor in list(self.actors.values()))
+
+    def lose_worker(self, key: Key) -> None:
+        """Remove the worker of an actor without warning."""
+        with self.moving:
+            if self.actors[key].status.state == RUNNING:
+                self.sandboxes.discard(key[1])
+                _put(self.actors[key], CRASHED)
 
     def _set_metadata(self, metadata: api.ResourceMetadata) -> None:
         number = next(self._numbers)
@@ -106,12 +136,15 @@ class V1Control(FakeControl):
             template.snapshot_config.preferred_fidelity = api.SNAPSHOT_FIDELITY_MEMORY
         template.snapshot_config.golden_snapshot_config.mode = api.GOLDEN_SNAPSHOT_MODE_ENABLED
         template.status.SetInParent()
+        if self.failing_goldens:
+            self.failing_goldens -= 1
+            template.status.golden_snapshot_status.error_message = "GoldenActorCrashed: the worker is gone"
         self.templates[key] = template
         return template
 
     def _get_template(self, request: api.GetActorTemplateRequest) -> api.ActorTemplate:
         template = _require(self.templates, _key(request.actor_template))
-        if self.golden:
+        if self.golden and not template.status.golden_snapshot_status.error_message:
             template.status.golden_snapshot_status.golden_tag.name = "golden"
         return template
 
@@ -138,6 +171,7 @@ class V1Control(FakeControl):
             tag = _require(self.tags, _key(actor.source_tag))
             if tag.status.actor_template_uid != self.templates[_key(actor.actor_template)].metadata.uid:
                 raise StatusError("FAILED_PRECONDITION", "the tag belongs to another template")
+            self.sandboxes.copy(tag.metadata.name, key[1])
         self._set_metadata(actor.metadata)
         actor.status.state = SUSPENDED
         self.actors[key] = actor
@@ -191,18 +225,34 @@ class V1Control(FakeControl):
         return api.SuspendActorResponse(actor=actor)
 
     def _revert(self, request: api.RevertActorRequest) -> api.RevertActorResponse:
-        return api.RevertActorResponse(actor=self._move(request.actor, "RevertActor", {CRASHED}))
+        actor = self._move(request.actor, "RevertActor", {CRASHED, RUNNING, REVERTING})
+        return api.RevertActorResponse(actor=actor)
 
     def _move(self, ref: api.ObjectRef, method: str, allowed: set[int]) -> api.Actor:
-        actor = _require(self.actors, _key(ref))
-        if actor.status.state not in allowed:
-            raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {actor.status.state}")
-        _put(actor, self.ends.get(method, SUSPENDED))
-        return actor
+        with self.moving:
+            actor = _require(self.actors, _key(ref))
+            state = actor.status.state
+            if state not in allowed:
+                raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {state}")
+            if method == "ResumeActor" and state != RUNNING:
+                template = self.templates.get(_key(actor.actor_template), api.ActorTemplate())
+                self.sandboxes.start(ref.name, template)
+            elif method == "SuspendActor" and state != SUSPENDED and not self.sandboxes.save(ref.name):
+                _put(actor, CRASHED)
+                raise StatusError("INTERNAL", "the actor crashed")
+            elif method == "RevertActor":
+                self.sandboxes.discard(ref.name)
+                if self.failing_reverts:
+                    self.failing_reverts -= 1
+                    _put(actor, REVERTING)
+                    raise StatusError("UNAVAILABLE", "the node agent did not answer")
+            _put(actor, self.ends.get(method, SUSPENDED))
+            return actor
 
     def _delete_actor(self, request: api.DeleteActorRequest) -> api.Actor:
         actor = _require(self.actors, _key(request.actor))
         _check_uid(request.options, actor.metadata)
+        self.sandboxes.discard(request.actor.name)
         self.policies.pop(_key(request.actor), None)
         return self.actors.pop(_key(request.actor))
 
@@ -216,6 +266,7 @@ class V1Control(FakeControl):
         self._set_metadata(tag.metadata)
         tag.status.actor_template_uid = actor.status.snapshots[-1].actor_template_uid
         tag.status.snapshot.durable_snapshot.state = api.SNAPSHOT_STORAGE_STATE_COMPLETED
+        self.sandboxes.copy(actor.metadata.name, key[1])
         self.tags[key] = tag
         return tag
 

@@ -19,6 +19,7 @@ class V1Alpha1Control(FakeControl):
         super().__init__()
         self.atespaces: set[str] = set()
         self.actors: dict[Key, v1alpha1.Actor] = {}
+        self.missing_templates: set[str] = set()
         for method, handler in (
             ("CreateAtespace", self._create_atespace),
             ("GetAtespace", self._get_atespace),
@@ -51,6 +52,8 @@ class V1Alpha1Control(FakeControl):
 
     def _create_actor(self, request: v1alpha1.CreateActorRequest) -> v1alpha1.CreateActorResponse:
         key = (request.actor_ref.atespace, request.actor_ref.name)
+        if key[0] not in self.atespaces or request.actor_template_name in self.missing_templates:
+            raise StatusError("FAILED_PRECONDITION", "atespace or template not found")
         if key in self.actors:
             raise StatusError("ALREADY_EXISTS", "actor already exists")
         self.actors[key] = v1alpha1.Actor(
@@ -70,6 +73,8 @@ class V1Alpha1Control(FakeControl):
 
     def _suspend(self, request: v1alpha1.SuspendActorRequest) -> v1alpha1.SuspendActorResponse:
         actor = self._kept(request.actor_ref)
+        if actor.status == v1alpha1.Actor.STATUS_RESUMING:
+            raise StatusError("INVALID_ARGUMENT", "no snapshot location")
         actor.status = SUSPENDED
         return v1alpha1.SuspendActorResponse(actor=actor)
 

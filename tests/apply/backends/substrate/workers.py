@@ -1,39 +1,67 @@
-"""Run the actors of a fake Substrate 1.0 on kagent-runtime, in this process."""
+"""Run the actors of a fake Substrate 1.0 on kagent-runtime."""
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from uuid import uuid4
 
 import grpc
 
 from kagent_apply.loop import run_on_loop
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from kagent_runtime.process import load_engine
 from kagent_runtime.protocol import ACTOR_HEADER
-from kagent_runtime.server import create_server, read_header
+from kagent_runtime.server import abort, create_server, read_header
 from kagent_runtime.tasks import Actor
-from tests.apply.backends.substrate.fake_v1 import RUNNING, V1Control
+from tests.apply.backends.substrate.fake_v1 import Sandboxes, V1Control
+
+
+class Workers(Sandboxes):
+    """Keeps an actor's files only through a snapshot. `running` has the environment of each live actor."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.running: dict[str, dict[str, str]] = {}
+
+    def start(self, actor: str, template: api.ActorTemplate) -> None:
+        data = self.directory / f"{actor}.{uuid4()}"
+        (self.directory / actor).mkdir(parents=True, exist_ok=True)
+        shutil.copytree(self.directory / actor, data)
+        variables = {variable.name: variable.value for variable in template.containers[0].env}
+        self.running[actor] = variables | {"KAGENT_DATA_DIR": str(data)}
+
+    def save(self, actor: str) -> bool:
+        if actor not in self.running:
+            return False
+        self.copy(Path(self.running[actor]["KAGENT_DATA_DIR"]).name, actor)
+        self.discard(actor)
+        return True
+
+    def discard(self, actor: str) -> None:
+        if variables := self.running.pop(actor, None):
+            shutil.rmtree(variables["KAGENT_DATA_DIR"])
+
+    def copy(self, source: str, target: str) -> None:
+        shutil.rmtree(self.directory / target, ignore_errors=True)
+        shutil.copytree(self.directory / source, self.directory / target)
 
 
 @contextmanager
 def serve_router(control: V1Control, directory: Path, engine: str | None = None) -> Iterator[str]:
-    """Yield the value for `--substrate-router`.
-
-    As on Substrate, an actor keeps only its data directory when it is suspended, and starts with the
-    environment of the template that it has then.
-    """
-    started: dict[tuple[str, int], Actor] = {}
+    """Run the actors in this process, and yield the value for `--substrate-router`."""
+    workers = control.sandboxes = Workers(directory)
+    started: dict[str, Actor] = {}
 
     async def resolve(context: grpc.aio.ServicerContext) -> Actor:
-        atespace, _, name = read_header(context, ACTOR_HEADER).partition("/")
-        actor = control.actors[atespace, name]
-        assert actor.status.state == RUNNING
-        if (key := (name, len(actor.status.snapshots))) not in started:
-            (container,) = control.templates[atespace, actor.actor_template.name].containers
-            variables = {variable.name: variable.value for variable in container.env}
-            started[key] = Actor(load_engine(engine, variables), directory / name)
-        return started[key]
+        variables = workers.running.get(read_header(context, ACTOR_HEADER).partition("/")[2])
+        if variables is None:
+            await abort(context, "UNAVAILABLE", "no healthy upstream")
+        if (data := variables["KAGENT_DATA_DIR"]) not in started:
+            started[data] = Actor(load_engine(engine, variables), Path(data))
+        return started[data]
 
     async def start() -> tuple[grpc.aio.Server, int]:
         server = create_server(resolve)

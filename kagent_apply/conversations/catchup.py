@@ -1,0 +1,66 @@
+"""Bring an actor the turns that it lost. See "Catching up" in docs/design/conversations.md."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing
+
+from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
+from grpc import StatusCode
+from grpc.aio import AioRpcError
+
+from kagent_apply.store.tasks import StoredTask, TaskStore
+from kagent_runtime.protocol import NUMBER_KEY, ActorClient
+
+
+async def restore_turns(
+    client: ActorClient, tasks: TaskStore, instance_id: str, newest: StoredTask | None
+) -> None:
+    """Upload the finished tasks up to `newest` that an actor lacks.
+
+    The actor is asked before every message, because Substrate can roll it back without reporting a crash.
+
+    Raises:
+        AioRpcError: A call failed. The code is UNIMPLEMENTED if the runtime cannot catch up.
+    """
+    missing, task = [], newest
+    if task is None:  # Notice a dead runtime now, while the message can still be sent to its successor.
+        await client.count_events("")
+    while task is not None:
+        result = Task.FromString(task.result or b"")
+        expected = result.metadata.fields[NUMBER_KEY].number_value
+        if result.status.state != TASK_STATE_COMPLETED:
+            expected -= 1  # The server can cancel or fail a task without telling the actor.
+        if await client.count_events(task.id) >= expected:
+            break  # The actor caught up before it ran this task, so it has the earlier ones too.
+        if expected > 1:  # Otherwise the actor never responded.
+            missing.append(task.key)
+        task = await asyncio.to_thread(tasks.find_previous, instance_id, task)
+    for key in reversed(missing):
+        await client.restore(await asyncio.to_thread(tasks.events, key))
+
+
+async def mark_lost_turns(
+    client: ActorClient, tasks: TaskStore, instance_id: str, newest: StoredTask | None
+) -> int:
+    """Flag the tasks that a runtime which cannot catch up forgot in a crash, and return their number."""
+    count, task = 0, newest
+    while task is not None:
+        if task.dispatched and not task.lost:
+            if await _remembers(client, task.id):
+                break
+            await asyncio.to_thread(tasks.mark_lost, task.key)
+            count += 1
+        task = await asyncio.to_thread(tasks.find_previous, instance_id, task)
+    return count
+
+
+async def _remembers(client: ActorClient, task_id: str) -> bool:
+    try:
+        async with aclosing(client.subscribe(task_id)) as stream:
+            await anext(stream, None)
+    except AioRpcError as error:
+        if error.code() is StatusCode.UNAVAILABLE:
+            raise
+        return error.code() is not StatusCode.NOT_FOUND  # Runtimes may refuse to stream a finished task.
+    return True

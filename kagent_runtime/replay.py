@@ -1,0 +1,150 @@
+"""Rebuild what agents said and did from a task's events, for an actor that has lost the task.
+
+Nothing here runs a tool or calls a model. See "Catching up" in docs/design/conversations.md.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from a2a.types.a2a_pb2 import StreamResponse
+
+from kagent_runtime import approvals, protocol
+
+_CONTINUED: Final = "(The user has decided on the tool calls.)"
+_INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
+_NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
+_NO_REPLY: Final = "(This turn ended without a reply.)"
+
+
+@dataclass(eq=False, slots=True)
+class PastCall:
+    """A call to a tool, skill or sub-agent. If `is_waiting`, it continues when the user has decided."""
+
+    name: str
+    arguments: dict[str, Any]
+    server: str = ""
+    result: str = _INTERRUPTED
+    failed: bool = True
+    is_waiting: bool = False
+    id: str = field(default_factory=lambda: secrets.token_hex(5)[:9])  # Mistral requires nine characters.
+
+
+@dataclass(eq=False, slots=True)
+class PastTurn:
+    """A message to one agent, with the agent's calls and reply.
+
+    `agent` names a Shared sub-agent, or is empty for the main agent. `reply` is empty while calls wait.
+    """
+
+    agent: str
+    prompt: str
+    calls: list[PastCall] = field(default_factory=list)
+    reply: str = ""
+
+
+def read_turns(events: Sequence[StreamResponse], known: int) -> list[PastTurn]:
+    """Return the turns of a task's agents, without what the actor knows from the first `known` events."""
+    main = PastTurn("", "\n".join(part.text for part in events[0].task.history[0].parts))
+    replay = _Replay(main)
+    for event in events[:known]:
+        replay.apply(event)
+    if known:  # The actor's snapshot was taken while the task waited for approval.
+        replay.keep_unfinished()
+    for event in events[known:]:
+        replay.apply(event)
+
+    if protocol.is_waiting(events[-1]):
+        main.reply = ""
+        for call in replay.unfinished_calls():
+            call.is_waiting = True
+        for request, call in replay.asked:
+            call.id = request.call_id  # The user's answer refers to this ID.
+    elif not (main.calls or main.reply):
+        return []  # The provider may have rejected this message, so it must not be sent again.
+    for turn in replay.turns:
+        if not turn.reply.strip() and not any(call.is_waiting for call in turn.calls):
+            turn.reply = _NO_REPLY
+    return replay.turns
+
+
+class _Replay:
+    """Collects turns from a task's events."""
+
+    def __init__(self, main: PastTurn) -> None:
+        self.turns = [main]
+        self.asked: list[tuple[approvals.ToolCall, PastCall]] = []
+        self._running: dict[str, PastCall] = {}  # by the ID of the activity
+        self._paused: list[PastCall] = []  # calls that report their start after an approval
+        self._delegated: dict[PastCall, PastTurn] = {}  # the unfinished turns of Shared agents
+
+    def apply(self, event: StreamResponse) -> None:
+        status = event.status_update.status
+        self.turns[0].reply += "".join(part.text for part in event.artifact_update.artifact.parts)
+        for request in approvals.pending_calls(status):
+            call = PastCall(request.name, request.arguments, request.server, _NOT_APPROVED)
+            self._current_turn(request.agent).calls.append(call)
+            self.asked.append((request, call))
+        if self.asked and event.HasField("task"):
+            self._decide(event)
+        activity = protocol.read_activity(status)
+        if activity is None or activity.kind == "notice":
+            return
+        if activity.phase == "started":
+            self._running[activity.id] = self._start(activity)
+        elif ended := self._running.pop(activity.id, None):
+            ended.result, ended.failed = activity.detail, activity.phase == "failed"
+            if (turn := self._delegated.pop(ended, None)) and not ended.failed:
+                turn.reply = activity.detail
+
+    def unfinished_calls(self) -> list[PastCall]:
+        return [*self._running.values(), *(call for _, call in self.asked)]
+
+    def keep_unfinished(self) -> None:
+        unfinished = self.unfinished_calls()
+        self.turns[1:] = self._delegated.values()
+        for turn in self.turns:
+            turn.prompt, turn.reply = _CONTINUED, ""
+            turn.calls = [call for call in turn.calls if call in unfinished]
+
+    def _current_turn(self, agent: str) -> PastTurn:
+        # A Shared agent works on one task at a time, in the order of the calls.
+        return next((turn for turn in self._delegated.values() if turn.agent == agent), self.turns[0])
+
+    def _decide(self, answer: StreamResponse) -> None:
+        calls = {request.id: call for request, call in self.asked}
+        requests = [request for request, _ in self.asked]
+        self._paused = list(self._running.values())
+        for decision in approvals.read_decisions(answer.task.history[-1], requests):
+            call = calls[decision.call.id]
+            call.result = _INTERRUPTED if decision.approved else decision.denial
+            if decision.approved:
+                self._paused.append(call)
+        self.asked, self._running = [], {}
+
+    def _start(self, activity: protocol.Activity) -> PastCall:
+        call, turn = _read_call(activity), self._current_turn(activity.agent)
+        for paused in self._paused:
+            if paused in turn.calls and (paused.name, paused.arguments) == (call.name, call.arguments):
+                self._paused.remove(paused)
+                return paused
+        turn.calls.append(call)
+        if activity.kind == "shared" and activity.detail.strip():
+            self._delegated[call] = PastTurn(activity.name, activity.detail)
+            self.turns.append(self._delegated[call])
+        return call
+
+
+def _read_call(activity: protocol.Activity) -> PastCall:
+    if activity.kind == "skill":
+        return PastCall("load_skill", {"name": activity.name, "path": activity.detail})
+    if activity.kind != "tool":
+        return PastCall(activity.name, {"task": activity.detail})
+    try:
+        return PastCall(activity.name, json.loads(activity.detail), activity.server)
+    except (ValueError, RecursionError):  # Very long arguments are cut off in an event.
+        return PastCall(activity.name, {}, activity.server)

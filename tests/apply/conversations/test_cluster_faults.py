@@ -1,0 +1,331 @@
+"""Mix messages, approvals, updates and forks with the faults of a cluster.
+
+The server and the runtimes are real processes. Set KAGENT_TEST_FAULTS for a longer run, and
+KAGENT_TEST_SEED for another one.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import random
+import shutil
+import signal
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+from a2a.types.a2a_pb2 import Task
+
+from kagent_apply.cli.conformance.mcp_server import serving_mcp
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_apply.client import Client
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from kagent_runtime.protocol import NOTICES_KEY, SKILL_SERVICE
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.workers import Workers
+from tests.apply.conversations.fleet import TIMEOUT, Router, dial
+from tests.apply.conversations.harness import outcome
+from tests.apply.e2e.actors import substrate
+from tests.apply.e2e.client import until
+from tests.apply.e2e.fork_server import ForkServer, run_fork_server
+from tests.apply.revisions.harness import NAMESPACE, Upstream
+from tests.ports import free_port
+from tests.running import run, tree
+from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.process
+
+FAULTS = int(os.environ.get("KAGENT_TEST_FAULTS", "12"))
+SEED = os.environ.get("KAGENT_TEST_SEED", "")
+
+_AGENTS = """---
+kind: ModelConfig
+metadata: {namespace: agent-team, name: model}
+spec: {provider: OpenAI, model: test, openAI: {baseUrl: 'MODEL'}}
+---
+kind: RemoteMCPServer
+metadata: {namespace: agent-team, name: tools}
+spec: {description: Tools., url: 'SERVER'}
+---
+kind: AgentTemplate
+metadata: {namespace: agent-team, name: helper}
+spec: {modelConfig: {name: model}, systemPrompt: Help.}
+---
+kind: AgentTemplate
+metadata: {namespace: agent-team, name: lead, annotations: {render.kagent.dev/dedicated: helper}}
+spec:
+  modelConfig: {name: model}
+  systemPrompt: EDITION
+  tools:
+  - mcp: {server: {kind: RemoteMCPServer, name: tools}, tools: [read]}
+  - mcp: {server: {kind: RemoteMCPServer, name: tools}, tools: [delete], requireApproval: true}
+  - subAgent: {name: helper, description: Helps., templateRef: {name: helper}}
+---
+kind: Agent
+metadata: {namespace: agent-team, name: lead}
+spec: {harnessRef: {name: runtime}, template: {ref: {name: lead}}}
+"""
+
+
+class Processes(Workers):
+    """Runs each actor as a kagent-runtime process."""
+
+    def __init__(self, directory: Path, forker: ForkServer, tools: str) -> None:
+        super().__init__(directory)
+        self._forker, self._tools = forker, tools
+        self.pids: dict[str, int] = {}
+        self.channels: dict[str, grpc.Channel] = {}
+
+    def start(self, actor: str, template: api.ActorTemplate) -> None:
+        super().start(actor, template)
+        address = f"127.0.0.1:{free_port()}"
+        environment = {name: value for name, value in self.running[actor].items() if "KAGENT" in name}
+        environment |= {
+            "KAGENT_A2A_GRPC_ADDRESS": address,
+            "KAGENT_READYZ_PORT": "0",
+            "KAGENT_TOOLS_URL": f"http://{self._tools}",
+        }
+        self.pids[actor] = self._forker.start(directory=str(self.directory), environment=environment)["pid"]
+        self.channels[actor] = dial(address)
+        self.channels[actor].unary_unary(f"/{SKILL_SERVICE}/ListMissing")(b"", TIMEOUT, wait_for_ready=True)
+
+    def discard(self, actor: str) -> None:
+        if pid := self.pids.pop(actor, None):
+            self._forker.kill(pid)  # This fails if SIGTERM had ended the process.
+        super().discard(actor)
+
+    def close(self) -> None:
+        for actor in list(self.pids):
+            self.discard(actor)
+
+
+class Cluster:
+    """One conversation with a lead and its Dedicated helper. `completed` has the turns they must remember."""
+
+    def __init__(
+        self, forker: ForkServer, directory: Path, stack: ExitStack, store: str, idle: float, **order: Any
+    ) -> None:
+        self._forker, self._directory = forker, directory
+        self._numbers = itertools.count()
+        self._during_turn: list[Callable[[], None]] = []
+        self.model = stack.enter_context(scripted_model(self._script))
+        self.mcp = stack.enter_context(serving_mcp(["read", "delete"]))
+        self._editions = itertools.cycle([self._render("second"), self._render("first")])
+        self._repository = Upstream.make(directory / "repo")
+        self._repository.commit(next(self._editions))
+        listen, tools = (f"127.0.0.1:{free_port()}" for _ in range(2))
+        self.control = V1Control()
+        self.workers = self.control.sandboxes = Processes(directory, forker, tools)
+        stack.callback(self.workers.close)
+        handler = Router(lambda actor: self.workers.channels[actor.partition("/")[2]])
+        router = grpc.server(stack.enter_context(ThreadPoolExecutor(16)), [handler])
+        settings = {
+            "repo": str(directory / "repo"),
+            "state": str(directory / "server"),
+            "store": store,
+            "listen": listen,
+            "tools_listen": tools,
+            "poll": 0.2,
+            "idle_timeout": idle,
+            "substrate": stack.enter_context(substrate(self.control)),
+            "substrate_router": f"127.0.0.1:{router.add_insecure_port('127.0.0.1:0')}",
+            "substrate_plaintext": True,
+        }
+        router.start()
+        stack.callback(router.stop, None)
+        limits = {"restart_after": 0.1, "restart_busy_after": 0.1}
+        self._order = {
+            "directory": str(directory),
+            "name": "server",
+            "settings": settings,
+            "limits": limits,
+            **order,
+        }
+        self._server = forker.start(**self._order)["pid"]
+        stack.callback(lambda: forker.kill(self._server))
+        self.client = stack.enter_context(Client(listen, timeout=TIMEOUT))
+        self.id = self.client.create(NAMESPACE, harness="runtime", template="lead").id
+        self.completed: list[str] = []
+        self.victims = ["", "-1"]
+
+    def _render(self, edition: str) -> dict[str, bytes]:
+        model, mcp = (server.url.replace("127.0.0.1", "localhost") for server in (self.model, self.mcp))
+        (source := self._directory / edition).mkdir()
+        shutil.copy(REPOSITORY / "examples/cluster/agents/kagent-render.yaml", source)
+        shutil.copy(REPOSITORY / "examples/cluster/agents/runtime.yaml", source)
+        text = _AGENTS.replace("MODEL", model).replace("SERVER", mcp).replace("EDITION", edition)
+        (source / "agents.yaml").write_text(text.replace("---", "---\napiVersion: api.kagent.dev/v1alpha3"))
+        done = run("render", "--offline", ".", cwd=source)
+        assert done.status == 0, done.err
+        return tree(source)
+
+    def _script(self, request: ModelRequest) -> Reply:
+        task = {"task": request.prompt}
+        if request.tools and not request.results:
+            return [Call(request.prompt.partition(" ")[0], task), Call("helper", task)]
+        if request.tools and self._during_turn:
+            self._during_turn.pop()()
+        return f"Did {request.prompt}"
+
+    def _actors(self) -> list[str]:
+        return [f"ai-{self.id}{suffix}" for suffix in self.victims]
+
+    def _send(self, text: str, task_id: str = "") -> Task:
+        return self.client.send(NAMESPACE, self.id, text, task_id=task_id)
+
+    def _complete(self, text: str, task: Task) -> Task:
+        assert outcome(task) == "COMPLETED", task.status
+        lead = self.model.requests[-1]
+        helper = next(request for request in reversed(self.model.requests) if not request.tools)
+        assert helper.prompt == text
+        for request in lead, helper:
+            prompts = [prompt for prompt in request.texts("user") if prompt in self.completed]
+            assert prompts == self.completed, "a turn was forgotten"
+            assert {f"Did {prompt}" for prompt in prompts} <= set(request.texts("assistant"))
+        self.completed.append(text)
+        results = {json.dumps({"tool": turn.partition(" ")[0], "task": turn}) for turn in self.completed}
+        assert results <= set(lead.texts("tool"))
+        assert set(Counter(call.arguments["task"] for call in self.mcp.calls).values()) == {1}
+        self.model.requests.clear()
+        return task
+
+    # What users do
+
+    def message(self) -> Task:
+        text = f"read {next(self._numbers)}"
+        return self._complete(text, self._send(text))
+
+    def update(self) -> None:
+        before = self.client.get(NAMESPACE, self.id).prepared_revision
+        self._repository.commit(next(self._editions))
+        until(lambda: self.client.update(NAMESPACE, self.id).revision != before)
+
+    def fork(self) -> None:
+        checkpoint = self.client.create_checkpoint(NAMESPACE, self.id)
+        original, self.id = self.id, self.client.fork(NAMESPACE, checkpoint.id).id
+        self.client.delete(NAMESPACE, original)
+
+    # When a fault strikes
+
+    def between_turns(self, fault: Callable[[], None]) -> None:
+        fault()
+
+    def before_update(self, fault: Callable[[], None]) -> None:
+        fault()
+        self.update()
+
+    def after_fork(self, fault: Callable[[], None]) -> None:
+        self.fork()
+        self.message()
+        fault()
+
+    def during_approval(self, fault: Callable[[], None]) -> None:
+        text = f"delete {next(self._numbers)}"
+        waiting = self._send(text)
+        assert outcome(waiting) == "INPUT_REQUIRED"
+        fault()
+        self._complete(text, self._send("approve", waiting.id))
+
+    def after_approval(self, fault: Callable[[], None]) -> None:
+        def take_snapshot() -> None:
+            self.client.suspend(NAMESPACE, self.id)
+            self.client.resume(NAMESPACE, self.id)
+
+        self.during_approval(take_snapshot)
+        fault()
+
+    def during_turn(self, fault: Callable[[], None]) -> None:
+        self._during_turn.append(fault)
+        text = f"read {next(self._numbers)}"
+        task = self._send(text)
+        if fault in (self.drain, self.kill_server) or "" not in self.victims:
+            self._complete(text, task)
+        else:
+            assert outcome(task) == "FAILED TASK_LOST"
+
+    # Faults
+
+    def drain(self) -> None:
+        with self.control.moving:
+            for actor in self.workers.pids.keys() & self._actors():
+                os.kill(self.workers.pids[actor], signal.SIGTERM)
+
+    def lose_worker(self) -> None:
+        for actor in self._actors():
+            self.control.lose_worker((NAMESPACE, actor))
+
+    def exit_runtime(self) -> None:
+        with self.control.moving:
+            for actor in self._actors():
+                self.workers.discard(actor)
+
+    def kill_server(self) -> None:
+        self._forker.kill(self._server)
+        self._server = self._forker.start(**self._order)["pid"]
+
+
+@pytest.fixture(scope="module")
+def forker() -> Iterator[ForkServer]:
+    with run_fork_server("tests.apply.conversations.programs") as server:
+        yield server
+
+
+def run_faults(cluster: Cluster, seed: str, count: int) -> None:
+    rng = random.Random(seed)
+    faults = [cluster.drain, cluster.lose_worker, cluster.exit_runtime, cluster.kill_server]
+    moments = [
+        cluster.between_turns,
+        cluster.during_turn,
+        cluster.during_approval,
+        cluster.after_approval,
+        cluster.before_update,
+        cluster.after_fork,
+    ]
+    cluster.message()
+    for step in range(count):
+        for choices in faults, moments:  # Even a short run uses each of them.
+            if step % len(choices) == 0:
+                rng.shuffle(choices)
+        fault, moment = faults[step % len(faults)], moments[step % len(moments)]
+        cluster.victims = rng.choice([[""], ["-1"], ["", "-1"]])
+        cluster.control.failing_reverts = rng.randrange(2)
+        print(step, fault.__name__, moment.__name__, cluster.victims)
+        moment(fault)
+        if fault == cluster.drain:  # The worker goes away once the server has suspended its actors.
+            until(lambda: not cluster.workers.running)
+        cluster.message()
+
+
+@pytest.mark.parametrize("store", ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)])
+def test_no_fault_loses_a_turn_or_repeats_a_call(
+    store: str, forker: ForkServer, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    url = request.getfixturevalue("postgresql_server").fresh_database() if store == "postgresql" else ""
+    with ExitStack() as stack:
+        run_faults(Cluster(forker, tmp_path, stack, url, idle=0.7), store + SEED, FAULTS)
+    assert "Traceback" not in (tmp_path / "log").read_text()
+
+
+def test_check_fails_without_catching_up(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0, without_catching_up=True)
+        cluster.message()
+        cluster.lose_worker()
+        with pytest.raises(AssertionError, match="a turn was forgotten"):
+            cluster.message()
+
+
+def test_user_is_told_that_a_dedicated_agent_was_restored(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0)
+        assert NOTICES_KEY not in cluster.message().metadata
+        cluster.victims = ["-1"]
+        cluster.exit_runtime()
+        assert "`helper`" in str(cluster.message().metadata[NOTICES_KEY])
