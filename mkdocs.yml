@@ -36,6 +36,7 @@ nav:
 - Review:
   - guides/kagent-0x.md
   - guides/kagent-controller.md
+  - guides/abilities.md
   - guides/review.md
   - guides/adopting.md
   - guides/ci.md

@@ -19,6 +19,7 @@ from bench import (
     service_suite,
     yaml_positions,
 )
+from bench.abilities import show
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
@@ -296,6 +297,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "check": check,
     "diff": diff,
     "render": render,
+    "show": show,
     "overlay": overlay,
     "overlays": overlays,
     "plugins": plugins,

@@ -21,7 +21,10 @@ def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
         hint = "send the message again, so that kagent-apply uploads the definitions again"
         raise TurnError("SKILL_INVALID", "the pinned tool definitions are missing or corrupt", hint)
     tools = map(json.loads, files["tools.jsonl"].splitlines())
-    return {tool["name"]: {key: it for key, it in tool.items() if key != "readOnly"} for tool in tools}
+    return {
+        tool["name"]: {key: tool[key] for key in tool if key not in ("readOnly", "abilities")}
+        for tool in tools
+    }
 
 
 def describe_drift(

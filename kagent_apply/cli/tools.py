@@ -129,6 +129,8 @@ def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[T
     def fetch(server: ToolServer) -> ToolPin:
         tools = list_tools(server, endpoints.get(server.name), secrets, mcp.credentials)
         for name, old in server.pin.tools.items() if server.pin else ():
+            if name in tools:
+                tools[name] = replace(tools[name], abilities=old.abilities)
             if old.marked_read_only and name in tools and not tools[name].is_annotated:
                 tools[name] = replace(tools[name], marked_read_only=True)
         if not tools:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 import sys
+from importlib import resources
 from pathlib import Path
 
 import click
@@ -12,12 +13,14 @@ import click
 from kagent_render.common.console import ExitCode
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.yaml_reader import read_first_value
 from kagent_render.common.fs import OutputError
 from kagent_render.manifests.json_schema import SPEC_MODELS, Schema, build_schema, build_schema_files
 from kagent_render.pipeline.disk import DiskOutput, stale_files, write_file
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
-_KIND = click.Choice(sorted({kind for _, kind in SPEC_MODELS}), case_sensitive=False)
+_COMMANDS = ("show", "diff")
+_KIND = click.Choice([*sorted({kind for _, kind in SPEC_MODELS}), *_COMMANDS], case_sensitive=False)
 
 
 @click.command()
@@ -29,6 +32,7 @@ def command(kind: str | None, write: Path | None, check: Path | None) -> None:
 
     \b
     schema AgentTemplate             Print the schema of one kind
+    schema show, schema diff         Print the schema of a command's JSON
     schema --write .kagent/schemas   Write all schemas to a directory
     """
     if sum(argument is not None for argument in (kind, write, check)) > 1:
@@ -36,6 +40,11 @@ def command(kind: str | None, write: Path | None, check: Path | None) -> None:
     if write is not None:
         changed = _sync(write, write=True)
         click.echo("\n".join(f"wrote {path}" for path in changed) or "✓ the schemas are current", err=True)
+    elif kind in _COMMANDS:
+        schemas = read_first_value(
+            resources.files("kagent_render.review").joinpath("schemas.yaml").read_bytes()
+        )
+        click.echo(_format_json(schemas[kind]), nl=False)
     elif check is None:
         click.echo(_format_json(build_schema(kind)), nl=False)
     elif stale := _sync(check, write=False):

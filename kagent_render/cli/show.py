@@ -1,11 +1,13 @@
-"""The `show` command, which prints each agent's prompt, model, tools and other settings."""
+"""The `show` command, which prints what each agent can do, and its prompt, model and other settings."""
 
 from __future__ import annotations
 
 import shutil
 import sys
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import cache
 from typing import Any, Final
 
 import click
@@ -18,16 +20,23 @@ from kagent_render.cli.options import (
 )
 from kagent_render.cli.report import print_diagnostics, print_document
 from kagent_render.cli.selection import Selection, print_projects, select_agents
-from kagent_render.common.console import Command
+from kagent_render.common.console import Command, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
+from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review import topics
+from kagent_render.review.access.profiles import Deployment, Profiler
+from kagent_render.review.access.report import describe_abilities, list_written_servers
+from kagent_render.review.access.table import format_html, format_markdown, format_table
 from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.facts import REDACTED
+from kagent_render.review.model import JSON_VERSION
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
@@ -48,55 +57,110 @@ _Row = tuple[str, Iterable[str]]
 
 @click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(source_options, offline_option)
+@shared_options(source_options, offline_option, formats=("text", "json", "markdown", "html"))
 def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
-    """Show the prompt, model, tools, skills, Secrets, hosts and sub-agents of agents.
+    """Show what agents can do, and their prompts, models, tools, Secrets and sub-agents.
 
-    AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, all agents are shown. With
-    `-v`, the output includes whole prompts, all settings and everything that the runtime supports.
+    AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, all agents are shown. For one
+    agent, the output includes the path to each ability and how to remove it. `-v` adds that for all agents,
+    with whole prompts and all settings. Markdown and HTML have only the abilities.
     """
     projects = select_agents(options, arguments)
     reports = [project.report for project in projects]
-    agents = [list(_describe(project)) for project in projects]
+    has_paths = (
+        options.verbose or options.format != "text" or sum(len(project.agents) for project in projects) == 1
+    )
+    groups = list(_describe_projects(projects, has_paths))
+    agents = [agent for group in groups for agent in group]
+    unreviewed: list[_Json] = []
     if options.format == "json":
-        print_document({"agents": [agent for group in agents for agent in group]}, reports)
+        print_document({"version": JSON_VERSION, "agents": agents, "unreviewed": unreviewed}, reports)
+    elif options.format == "markdown":
+        click.echo(_truncate("\n".join(format_markdown(agents, unreviewed)), options.max_size))
+    elif options.format == "html":
+        click.echo(format_html(agents, unreviewed), nl=False)
     else:
-        print_projects(projects, options, lambda at, style: _format_all(agents[at], style, options.verbose))
-        for report in reports:
-            print_diagnostics(report, options)
+        color = use_color(options.color_mode, sys.stdout)
+        if agents:
+            click.echo("\n".join(format_table(agents, Style(color))) + "\n", color=color)
+        if not has_paths and any(agent["abilities"] for agent in agents):
+            click.echo("For the cause of each ability and a fix, run `kagent-render show AGENT`.\n")
+        print_projects(projects, options, lambda at, style: _format_all(groups[at], style, options.verbose))
+    for report in reports if options.format != "json" else ():
+        print_diagnostics(report, options)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
 
 
-def _describe(project: Selection) -> Iterator[_Json]:
-    """Yield the JSON for each selected agent. If an agent does not compile, its JSON is incomplete."""
-    preparation, directory = project.preparation, project.root.assumed or project.root.prefix or "."
-    for outcome in (it for it in preparation.outcomes if it.pair in project.agents):
+def _truncate(markdown: str, max_bytes: int) -> str:
+    data, note = markdown.encode(), "\n\nThe rest is omitted. Raise `--max-size` to see it."
+    if len(data) < max_bytes:
+        return markdown
+    return data[: max_bytes - len(note)].rpartition(b"\n")[0].decode() + note
+
+
+def _list_objects(project: Selection) -> tuple[Document, ...]:
+    checkout = project.root.checkout
+    paths = [path for path in checkout.files("") if path.endswith((".yaml", ".yml"))]
+    return tuple(replace(found, path=path) for path in paths for found in checkout.documents(path))
+
+
+def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
+    """Yield the JSON of each project's selected agents."""
+    index = cache(Deployment)  # The projects of one repository have the same objects.
+    profilers = [
+        Profiler(project.root, project.preparation, index(_list_objects(project))) for project in projects
+    ]
+    # A fix must suit every user of a server, including the agents that are not selected.
+    profiles = (profiler.profile(pair) for profiler in profilers for pair in profiler.outcomes)
+    written_servers = list_written_servers(profiles) if has_paths else set()
+    for project, profiler in zip(projects, profilers, strict=True):
+        agents = []
+        for owner, details in _describe(project):
+            identity = {
+                "id": project.agents[owner],
+                "namespace": owner.namespace,
+                "project": project.root.assumed or project.root.prefix or ".",
+                "deadEnds": profiler.profile(owner).dead_ends,
+                "abilities": describe_abilities(
+                    profiler.profile(owner), written_servers, has_paths=has_paths
+                ),
+            }
+            agents.append(identity | details)
+        yield agents
+
+
+def _describe(project: Selection) -> Iterator[tuple[Owner, _Json]]:
+    """Yield the settings of each selected agent. They are incomplete if it does not compile."""
+    preparation = project.preparation
+    documents = {
+        (found.ref.kind, found.ref.namespace, found.ref.name): found for found in preparation.documents
+    }
+    for outcome in preparation.outcomes:
+        pair = outcome.pair
+        if pair not in project.agents:
+            continue
         if isinstance(outcome, V0Agent):
             details = describe_v0_agent(outcome) if outcome.members[0].document else {}
+            labels = _read_labels(outcome.document)
         else:
             compiled = outcome.compiled or outcome.attempted
             details = describe_pair(compiled, preparation.policy) if compiled else {}
-        yield {
-            "kind": "Agent",
-            "id": project.agents[outcome.pair],
-            "name": outcome.pair.template,
-            "project": directory,
-            "namespace": outcome.pair.namespace,
-            "harness": outcome.pair.harness,
-            "valid": outcome.compiled is not None,
-            **details,
-        }
+            name = (pair.namespace, pair.template)
+            labels = _read_labels(documents.get(("Agent", *name)) or documents.get(("AgentTemplate", *name)))
+        summary = {"kind": "Agent", "name": pair.template, "harness": pair.harness, "labels": labels}
+        yield pair, {**summary, "valid": outcome.compiled is not None, **details}
     for platform in preparation.agents.outcomes:
-        if platform.ref in project.agents:
-            yield {
-                "kind": "PlatformAgent",
-                "id": project.agents[platform.ref],
-                "name": platform.ref.name,
-                "project": directory,
-                "namespace": platform.ref.namespace,
-                "valid": platform.compiled is not None,
-                **(describe_platform_agent(platform.compiled) if platform.compiled else {}),
-            }
+        ref = platform.ref
+        if ref in project.agents:
+            details = describe_platform_agent(platform.compiled) if platform.compiled else {}
+            labels = _read_labels(documents.get(("PlatformAgent", ref.namespace, ref.name)))
+            summary = {"kind": "PlatformAgent", "name": ref.name, "labels": labels}
+            yield ref, {**summary, "valid": platform.compiled is not None, **details}
+
+
+def _read_labels(document: Document | None) -> dict[str, str]:
+    labels = as_mapping(get_field(document and document.value, "metadata", "labels"))
+    return {name: str(value) for name, value in labels.items()}
 
 
 def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterator[str]:
@@ -106,10 +170,20 @@ def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterato
         kind = f"  {style.dim('PlatformAgent')}" if agent["kind"] == "PlatformAgent" else ""
         state = "" if agent["valid"] else f"  {style.bad('✗ does not compile')}"
         yield f"{style.bold(printable(agent['id']))}{kind}{state}"
+        for ability in agent["abilities"]:
+            yield from _format_ability(ability, style) if ability["via"] else ()
         if "members" in agent:
             yield from _format_agent(agent, style, verbose)
         elif "plugins" in agent:
             yield from _format_platform_agent(agent, style, verbose)
+
+
+def _format_ability(ability: _Json, style: Style) -> Iterator[str]:
+    yield (style.bold if ability["approval"] else style.bad)(f"  Can {printable(ability['summary'])}")
+    for path, fix in zip(ability["via"], ability["fixes"], strict=True):
+        steps = path.replace(" → ", "\n→ ").split("\n")
+        yield from _format_rows([("Path", steps), ("Fix", filter(None, [fix]))], "    ", style)
+    yield ""
 
 
 def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
@@ -125,6 +199,12 @@ def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
             note = style.dim(f"{member['isolation']}: uses {runtime}")
             yield from ("", f"  {style.bold(f'Sub-agent {printable(path)}')}  {note}")
         else:
+            rows.append(
+                (
+                    "Not followed",
+                    [f"{name}: its workload is not in the repository" for name in agent["deadEnds"]],
+                )
+            )
             rows += _runtime_rows(agent, verbose)
         yield from _format_rows(rows, "    " if path else "  ", style)
 

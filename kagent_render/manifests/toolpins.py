@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
+from enum import StrEnum
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field, ValidationError
@@ -40,6 +41,17 @@ spec:
 _REPAIR: Final = "restore the file from Git, or write it again with `kagent-apply tools pin`"
 
 
+class Ability(StrEnum):
+    """Something that a tool lets an agent do. See docs/guides/abilities.md."""
+
+    READ_SECRETS = "read-secrets"
+    CHANGE_CLUSTER = "change-cluster"
+    RUN_CODE = "run-code"
+    SEND_DATA = "send-data"
+    WRITE = "write"
+    UNKNOWN = "unknown"
+
+
 class ToolDefinition(StrictModel):
     """A tool, as its MCP server described it."""
 
@@ -47,6 +59,10 @@ class ToolDefinition(StrictModel):
     """The tool's name on its server."""
     read_only: bool = False
     """Marks the tool as read-only. Set it by hand if the server gives the tool no annotations."""
+    abilities: (
+        list[Literal["read-secrets", "change-cluster", "run-code", "send-data", "write", "unknown"]] | None
+    ) = None
+    """What the tool lets an agent do, in place of what the catalog or the annotations say. Set it by hand."""
     description: str = ""
     """The tool's description, as the model sees it."""
     annotations: dict[str, Any] | None = None
@@ -75,10 +91,12 @@ class PinnedTool:
     Attributes:
         definition: The tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format.
         marked_read_only: Whether the user has marked the tool as read-only.
+        abilities: The user's classification of the tool, if there is one.
     """
 
     definition: Mapping[str, Any]
     marked_read_only: bool = False
+    abilities: tuple[Ability, ...] | None = None
 
     @property
     def name(self) -> str:
@@ -101,7 +119,10 @@ class PinnedTool:
     @property
     def entry(self) -> dict[str, Any]:
         """The tool's entry in its `.kagent/tools/` file."""
-        return {"name": self.name, **({"readOnly": True} if self.marked_read_only else {}), **self.definition}
+        marks: dict[str, Any] = {"readOnly": True} if self.marked_read_only else {}
+        if self.abilities is not None:
+            marks["abilities"] = [ability.value for ability in self.abilities]
+        return {"name": self.name, **marks, **self.definition}
 
     def to_yaml(self) -> str:
         """Format the tool as an item of a YAML list."""
@@ -228,9 +249,12 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
         problem = translate_errors(_PinFile, invalid.errors(), ())[0]
         return document.diagnostic(Reason.TOOL_PIN_INVALID, problem.field, problem.message, hint=_REPAIR)
     for index, entry in enumerate(spec.tools):
-        definition = entry.model_dump(by_alias=True, exclude={"read_only"}, exclude_defaults=True)
+        definition = entry.model_dump(
+            by_alias=True, exclude={"read_only", "abilities"}, exclude_defaults=True
+        )
         definition = json.loads(json.dumps(definition), parse_int=_parse_integer)
-        tool, at = PinnedTool(definition, entry.read_only), ("spec", "tools", index)
+        abilities = None if entry.abilities is None else tuple(map(Ability, entry.abilities))
+        tool, at = PinnedTool(definition, entry.read_only, abilities), ("spec", "tools", index)
         if tools.setdefault(tool.name, tool) is not tool:
             message = f"the tool `{tool.name}` is pinned twice"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "name"), message, hint=_REPAIR)

@@ -5,6 +5,7 @@ Locks record a digest of each manifest field. Comparing those catches edits that
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -135,6 +136,7 @@ class Change:
         detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.
         is_risky: The change fails `--fail-on risk`. Every risky change also widens.
+        ability: For an ability that is gained or lost, its JSON.
     """
 
     topic: Topic
@@ -150,6 +152,7 @@ class Change:
     detail: str = ""
     is_critical: bool = False
     is_risky: bool = False
+    ability: Mapping[str, object] | None = dataclasses.field(default=None, compare=False)
 
     @property
     def widens(self) -> bool:

@@ -1,6 +1,6 @@
 """Describe an agent's prompt, model, tools and other settings as JSON data, for the `show` command.
 
-`docs/guides/inspecting.md` lists the keys. Values that may be credentials are hidden, as in a review.
+`kagent-render schema show` lists the keys. Values that may be credentials are hidden, as in a review.
 """
 
 from __future__ import annotations
@@ -25,9 +25,17 @@ from kagent_render.manifests.hub import Isolation, SecretKeyRef
 from kagent_render.manifests.source_identity import format_source
 from kagent_render.review import topics
 from kagent_render.review.changes import display_value
-from kagent_render.review.facts import Fact, agent_facts, lock_facts, pair_facts, tool_approvals
+from kagent_render.review.facts import (
+    Fact,
+    PinnedTools,
+    agent_facts,
+    lock_facts,
+    pair_facts,
+    pinned_tools,
+    tool_approvals,
+)
 from kagent_render.review.textdiff import redact_lines
-from kagent_render.review.v0 import list_approvals, v0_facts
+from kagent_render.review.v0 import list_approvals, list_pinned, v0_facts
 
 _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
 """The agent properties to leave out of the JSON's settings, because they have their own keys."""
@@ -80,17 +88,20 @@ def _describe_servers(agent: AgentConfiguration, bundle: Bundle) -> Iterator[dic
     approvals = tool_approvals(agent, bundle)
     servers = (tool.server.server for tool in agent.tools if isinstance(tool, McpTool))
     for kind, name, url in dict.fromkeys((it.ref.kind, it.name, it.url) for it in servers):
-        yield _describe_server(kind, name, redact_url(url), approvals)
+        yield _describe_server(kind, name, redact_url(url), approvals, pinned_tools(agent))
 
 
 def _describe_server(
-    kind: str, name: str, url: str, approvals: Mapping[tuple[str, str | None], str]
+    kind: str, name: str, url: str, approvals: Mapping[tuple[str, str | None], str], pins: PinnedTools
 ) -> dict[str, Any]:
-    tools = [
-        {"name": tool or "*", "requireApproval": approval == topics.APPROVAL_REQUIRED}
-        for (owner, tool), approval in approvals.items()
-        if owner == f"{kind} {name}"
-    ]
+    tools = []
+    for (owner, tool), approval in approvals.items():
+        if owner == f"{kind} {name}":
+            pinned = pins.get((owner, tool or ""))
+            needs_approval = approval == topics.APPROVAL_REQUIRED
+            tools.append(
+                {"name": tool or "*", "requireApproval": needs_approval, "access": pinned and pinned.access}
+            )
     return {"kind": kind, "name": name, "url": url, "tools": tools}
 
 
@@ -194,7 +205,11 @@ def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> di
         "model": model if named else None,
         "servers": [
             _describe_server(
-                it.kind, it.name, values.get((topics.SERVER, it.label), "").split(" ")[0], approvals
+                it.kind,
+                it.name,
+                values.get((topics.SERVER, it.label), "").split(" ")[0],
+                approvals,
+                list_pinned(member),
             )
             for it in {it.label: it for it in member.uses if it.is_server}.values()
         ],

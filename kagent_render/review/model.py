@@ -615,6 +615,7 @@ def _change_to_json(change: Change) -> dict[str, Any]:
         "change": change.kind.value,
         "effect": change.effect.value,
         "risky": change.is_risky,
+        "ability": change.ability,
         "before": change.before,
         "after": change.after,
         "note": change.note or None,

@@ -78,7 +78,7 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
             yield from _spec_facts(member, member.document)
             yield from _feature_facts(member, member.document)
             yield from _pod_facts(member, member.document)
-            yield from approval_facts(member.path, list_approvals(member), _list_pinned(member))
+            yield from approval_facts(member.path, list_approvals(member), list_pinned(member))
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
 
 
@@ -191,10 +191,11 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
         }
         value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
         approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
-    return expand_pinned(approvals, _list_pinned(member), is_enforced=False)
+    return expand_pinned(approvals, list_pinned(member), is_enforced=False)
 
 
-def _list_pinned(member: Member) -> PinnedTools:
+def list_pinned(member: Member) -> PinnedTools:
+    """Return the pinned definitions of the tools that an agent uses."""
     return {(use.label, name): it for use in member.uses if use.pin for name, it in use.pin.tools.items()}
 
 

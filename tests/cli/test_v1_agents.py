@@ -291,7 +291,7 @@ def test_error(shop: Shop, expected: str, snapshot: SnapshotAssertion) -> None:
 def test_show_reports_approvals_and_the_secrets_of_egress_policies(full: Shop) -> None:
     (agent,) = full.run("show", "clerk", "-o", "json").json["agents"]
     tools = {server["name"]: server["tools"] for server in agent["members"][0]["servers"]}
-    assert tools["orders"] == [{"name": "*", "requireApproval": True}]
+    assert tools["orders"] == [{"name": "*", "requireApproval": True, "access": None}]
     shown = {(secret["name"], secret["key"]) for secret in agent["boundaries"][0]["secrets"]}
     assert shown == {(credential["name"], credential["key"]) for credential in full.lock()["credentials"]}
     assert "with approval: all tools" in full.run("show").out

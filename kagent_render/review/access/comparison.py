@@ -1,0 +1,279 @@
+"""Compare what an agent can do in two versions. Only meaning counts, not the names of roles or servers."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property, lru_cache
+
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.manifests.toolpins import Ability
+from kagent_render.manifests.v0 import OLD_GROUP
+from kagent_render.review import topics
+from kagent_render.review.access.powers import Account, describe_grant, list_direct_powers
+from kagent_render.review.access.profiles import (
+    CONTAINER,
+    PROMPT,
+    Finding,
+    Profile,
+    Profiler,
+    list_model_secrets,
+)
+from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Permissions
+from kagent_render.review.access.report import (
+    format_ability,
+    format_names,
+    format_path,
+    format_scope,
+    group_by_ability,
+    group_by_path,
+    summarize_ability,
+)
+from kagent_render.review.access.servers import CHART_DEFAULT
+from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.topics import Effect, Topic
+
+
+class AccessComparison:
+    """Compares the agents of one project. A profiler is None if its version lacks the project."""
+
+    def __init__(self, base: Profiler | None, head: Profiler | None) -> None:
+        self._base = base
+        self._head = head
+
+    def find_changes(self, before: Owner | None, after: Owner | None) -> list[Change]:
+        """Return what an agent gains and loses. Its name is None in a version that lacks it."""
+        old = self._base.profile(before) if self._base and before else Profile()
+        new = self._head.profile(after) if self._head and after else Profile()
+        return [
+            *_compare_abilities(old, new),
+            *_compare_permissions(old, new),
+            *_compare_logins(old, new),
+            *_compare_classifications(old, new),
+            *self._compare_trust(old, new),
+        ]
+
+    def _compare_trust(self, old: Profile, new: Profile) -> Iterator[Change]:
+        for secret, place in sorted(new.secrets - old.secrets):
+            if place in (PROMPT, CONTAINER):
+                yield _gain(topics.ABILITY, f"now gets {secret} in {place}")
+            elif (secret, place) not in self._trusted:
+                yield _gain(topics.ABILITY, f"now sends {secret} to {place}")
+        for image in sorted(new.images - old.images):
+            # A new agent may share the image of an existing one, but a swap hands this agent's Secrets to it.
+            if old.images or image not in self._trusted:
+                yield _gain(topics.ABILITY, f"now runs an image from {image}")
+
+    @cached_property
+    def _trusted(self) -> set[object]:
+        """The images that the base already runs, and the places where it already sends each Secret."""
+        trusted: set[object] = set()
+        if self._base:
+            for profile in map(self._base.profile, self._base.outcomes):
+                trusted.update(profile.secrets, profile.images)
+            for model in self._base.routes.find("", "ModelConfig"):
+                trusted.update(list_model_secrets(model) if model.ref.group == OLD_GROUP else ())
+        return trusted
+
+
+def _gain(topic: Topic, name: str, detail: str = "", *, is_risky: bool = True) -> Change:
+    return Change(
+        topic, "", name, ChangeKind.ADDED, Effect.WIDENS, None, None, detail=detail, is_risky=is_risky
+    )
+
+
+def _loss(topic: Topic, name: str) -> Change:
+    return Change(topic, "", name, ChangeKind.REMOVED, Effect.NARROWS, None, None)
+
+
+def _place(grant: Grant) -> tuple[str, ...]:
+    return tuple(
+        source.entrypoint or source.path for source in (grant.binding, grant.role) if source and source.path
+    )
+
+
+def _content(grant: Grant) -> object:
+    return _place(grant), grant.namespace, grant.permissions, grant.assumption
+
+
+class _Precedents:
+    """Decides whether an old grant is evidence that an agent already had what a new grant gives."""
+
+    def __init__(self, old: Sequence[Grant], new: Sequence[Grant]) -> None:
+        self._old, self._new = set(map(_content, old)), set(map(_content, new))
+        self._old_places = set(map(_place, old))
+
+    def accepts(self, old: Grant | None, new: Grant | None) -> bool:
+        if old is None:
+            return True
+        is_replaced = _content(old) not in self._new
+        # A guess must not hide a real grant. The chart's default is known, so what replaces it may be less.
+        if old.assumption:
+            return (new is not None and new.assumption == old.assumption) or (
+                old.assumption == CHART_DEFAULT and is_replaced
+            )
+        if new is None or _content(new) in self._old or set(_place(old)) == set(_place(new)):
+            return True
+        # A grant in another file or build may be for another cluster: staging's role says nothing about
+        # production's. It counts only if the new grant takes its place.
+        return is_replaced and not (old.has_copies and _place(new) in self._old_places)
+
+
+@lru_cache(maxsize=4096)
+def _subtract(permissions: Permissions, held: frozenset[Permissions]) -> Permissions:
+    union = frozenset().union(*held)
+    return frozenset(permission for permission in permissions if not permission.is_within(union))
+
+
+def _find_uncovered(
+    findings: Sequence[Finding], others: Sequence[Finding], precedents: _Precedents | None
+) -> list[Finding]:
+    """Return the findings that go beyond all the `others` together."""
+    # Many tools have the same power, and the search below is quadratic.
+    distinct = {(tool.needs_approval, id(power)): power for tool, power in others}
+    uncovered = []
+    for tool, power in findings:
+        # Pinning a server turns `unknown` into `write`, and gives the agent nothing.
+        abilities = (power.ability, Ability.UNKNOWN) if power.ability is Ability.WRITE else (power.ability,)
+        held = set()
+        for (needs_approval, _), other in distinct.items():
+            if other.ability not in abilities or (needs_approval and not tool.needs_approval):
+                continue
+            is_in_scope = other.namespace == power.namespace or (other.namespace == ANY and power.namespace)
+            if is_in_scope and (precedents is None or precedents.accepts(other.grant, power.grant)):
+                held.add(other.extent)
+        if _subtract(power.extent, frozenset(held)):
+            uncovered.append(Finding(tool, power))
+    return uncovered
+
+
+def _list_grants(accounts: Iterable[Account]) -> list[Grant]:
+    return [grant for account in accounts for grant in account.grants]
+
+
+def _compare_abilities(old: Profile, new: Profile) -> Iterator[Change]:
+    before, after = old.findings, new.findings
+    old_grants, new_grants = ([power.grant for _, power in side if power.grant] for side in (before, after))
+    gained = _find_uncovered(after, before, _Precedents(old_grants, new_grants))
+    for findings in group_by_ability(gained):
+        paths, summary = group_by_path(findings), format_ability(findings)
+        detail = format_path(paths[0]) + (f"; and {len(paths) - 1} more" if paths[1:] else "")
+        name = f"has more ways to {summary}" if _has_part(before, findings) else f"can now {summary}"
+        change = _gain(topics.ABILITY, name, detail, is_risky=not findings[0].tool.needs_approval)
+        yield replace(change, ability=summarize_ability(findings))
+    # What seems lost may only have moved into the part that is now unknown.
+    if not any(power.ability is Ability.UNKNOWN for _, power in gained):
+        for findings in group_by_ability(_find_uncovered(before, after, None)):
+            verb = "has fewer ways to" if _has_part(after, findings) else "can no longer"
+            change = _loss(topics.ABILITY, f"{verb} {format_ability(findings)}")
+            yield replace(change, ability=summarize_ability(findings))
+
+
+def _has_part(side: Iterable[Finding], findings: Iterable[Finding]) -> bool:
+    """Return whether a version has the abilities in `findings` in the same places, if to a smaller extent."""
+    held = {(tool.needs_approval, power.ability, power.namespace, power.qualifier) for tool, power in side}
+    return all(
+        (tool.needs_approval, power.ability, power.namespace, power.qualifier) in held
+        for tool, power in findings
+    )
+
+
+def _subtract_grants(
+    grants: Iterable[Grant], others: Sequence[Grant], precedents: _Precedents | None
+) -> list[Grant]:
+    """Return the part of each grant that goes beyond all the `others` together."""
+    remainders, unchanged = [], set(map(_content, others))
+    for grant in grants:
+        if _content(grant) in unchanged:
+            continue
+        held = set()
+        for other in others:
+            if other.namespace in (grant.namespace, ANY) and (
+                precedents is None or precedents.accepts(other, grant)
+            ):
+                held.add(other.permissions)
+        if remainder := _subtract(grant.permissions, frozenset(held)):
+            remainders.append(replace(grant, permissions=remainder))
+    return remainders
+
+
+def _compare_permissions(old: Profile, new: Profile) -> Iterator[Change]:
+    """Compare the RBAC of each server and Pod that both versions use, whether or not a tool needs it."""
+    for holder in sorted(old.accounts.keys() & new.accounts.keys()):
+        before, after = _list_grants(old.accounts[holder]), _list_grants(new.accounts[holder])
+        owner = format_names(sorted(set(map(str, new.accounts[holder]))))
+        if gained := _subtract_grants(after, before, _Precedents(before, after)):
+            # The abilities do not show what unknown code could do with a dangerous permission.
+            is_risky = holder in new.opaque and any(
+                any(list_direct_powers(grant, EVERYTHING)) for grant in gained
+            )
+            detail = " → ".join(map(str, filter(None, (*describe_grant(gained[0]), gained[0].assumption))))
+            lines = _format_grants(gained)
+            change = _gain(
+                topics.PERMISSION, f"{owner} may now {_summarize(lines)}", detail, is_risky=is_risky
+            )
+            patch = Patch("", ChangeKind.ADDED, tuple(f"+{line}" for line in lines))
+            yield replace(change, patches=(patch,) if lines[1:] else ())
+        if owner and (lost := _subtract_grants(before, after, None)):
+            yield _loss(topics.PERMISSION, f"{owner} may no longer {_summarize(_format_grants(lost))}")
+
+
+def _summarize(lines: Sequence[str]) -> str:
+    return lines[0] + (f", and {len(lines) - 1} more" if lines[1:] else "")
+
+
+def _format_grants(grants: Iterable[Grant]) -> list[str]:
+    """Return lines such as `get, list pods, secrets in namespace shop`."""
+    lines = []
+    for grant in grants:
+        scope = format_scope([grant.namespace])
+        if (ANY, ANY, ANY, "") in grant.permissions:
+            lines.append(f"do everything {scope}")
+            continue
+        verbs_by_target: defaultdict[str, list[str]] = defaultdict(list)
+        for permission in sorted(grant.permissions):
+            verbs_by_target[permission.target].append(permission.verb.replace(ANY, "do everything with"))
+        targets_by_verbs: defaultdict[str, list[str]] = defaultdict(list)
+        for target, verbs in verbs_by_target.items():
+            targets_by_verbs[", ".join(verbs)].append(target)
+        lines += (f"{verbs} {', '.join(targets)} {scope}" for verbs, targets in targets_by_verbs.items())
+    return list(dict.fromkeys(lines))
+
+
+def _compare_logins(old: Profile, new: Profile) -> Iterator[Change]:
+    """Report the tools that are now called with another login. Nothing in Git says which one is stronger."""
+    old_headers: defaultdict[tuple[str, str], set[object]] = defaultdict(set)
+    for tool in old.tools:
+        if tool.server:
+            old_headers[tool.server.address, tool.name].update(value for _, value in tool.headers)
+    in_use = set().union(*old_headers.values())
+    moved: defaultdict[str, list[str]] = defaultdict(list)
+    for tool in new.tools:
+        address = tool.server.address if tool.server else ""
+        previous = [old_headers[address, name] for name in (tool.name, ANY) if (address, name) in old_headers]
+        for name, value in tool.headers:
+            if not previous or any(value in values for values in previous):
+                continue
+            if isinstance(value, SecretKeyRef):
+                moved[f"Secret {value.name}, key {value.key}"].append(tool.name)
+            elif value in in_use:  # A new or edited header is already a change of its own.
+                moved[f"the {name} header of another binding"].append(tool.name)
+    for login, names in sorted(moved.items()):
+        yield _gain(topics.ABILITY, f"now calls {format_names(sorted(set(names)))} with {login}")
+
+
+def _list_classifications(profile: Profile) -> set[str]:
+    claims = set()
+    for tool in profile.tools:
+        pinned = tool.server.pinned.get(tool.name) if tool.server else None
+        if pinned and pinned.abilities is not None:
+            claims.add(f"{tool.name} as {', '.join(sorted(pinned.abilities)) or 'harmless'}")
+    return claims
+
+
+def _compare_classifications(old: Profile, new: Profile) -> Iterator[Change]:
+    # Otherwise a pull request could add a tool and declare it harmless.
+    for claim in sorted(_list_classifications(new) - _list_classifications(old)):
+        yield _gain(topics.ABILITY, f"now relies on a pin that classifies {claim}")

@@ -1,0 +1,209 @@
+"""Evaluate Kubernetes RBAC offline.
+
+The rules follow https://kubernetes.io/docs/reference/access-authn-authz/rbac/, and a property test compares
+the answers with those of kube-apiserver.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass
+from functools import cache
+from importlib import resources
+from itertools import product
+from typing import Final, NamedTuple
+
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.review.routes import NamespacedName, matches_selector, may_be_same
+
+ANY: Final = "*"
+URL_GROUP: Final = "(URL)"
+"""Stands for the API group in a permission for one of `nonResourceURLs`."""
+
+_KINDS: Final = ("ServiceAccount", "Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
+_MAX_PERMISSIONS_PER_RULE: Final = 100_000
+
+
+class Permission(NamedTuple):
+    """One verb on one resource. The first three fields may be `*`, and an empty `name` means any object."""
+
+    verb: str
+    group: str
+    resource: str
+    name: str = ""
+
+    def is_within(self, permissions: Container[tuple[str, ...]]) -> bool:
+        """Return whether one of `permissions` allows all that this one does."""
+        groups = (URL_GROUP,) if self.group == URL_GROUP else (self.group, ANY)
+        broader = product((self.verb, ANY), groups, _list_patterns(self.resource), (self.name, ""))
+        return any(candidate in permissions for candidate in broader)
+
+    def intersect(self, other: Permission) -> Permission | None:
+        """Return the requests for API objects that both allow, or None. `other` must not have a `name`."""
+        common = []
+        for mine, theirs in zip(self[:3], other[:3], strict=True):
+            if theirs in _list_patterns(mine):
+                common.append(mine)
+            elif mine in _list_patterns(theirs):
+                common.append(theirs)
+            else:
+                return None
+        return None if self.group == URL_GROUP else Permission._make((*common, self.name))
+
+    @property
+    def target(self) -> str:
+        """The objects in kubectl's notation, such as `deployments.apps/scale web`."""
+        resource, slash, subresource = self.resource.partition("/")
+        group = "" if self.group in ("", URL_GROUP) else f".{self.group}"
+        return f"{resource}{group}{slash}{subresource} {self.name}".strip()
+
+
+Permissions = frozenset[Permission]
+EVERYTHING: Final = frozenset({Permission(ANY, ANY, ANY), Permission(ANY, URL_GROUP, ANY)})
+
+
+def _list_patterns(value: str) -> tuple[str, ...]:
+    # Kubernetes accepts `*/scale` for a subresource, but not `pods/*`.
+    return value, ANY, f"*/{value.partition('/')[2]}"
+
+
+def parse_permissions(*rules: str) -> Permissions:
+    """Parse rules such as `get,list secrets deployments.apps/scale *.*`."""
+    permissions = set()
+    for rule in rules:
+        verbs, *targets = rule.split()
+        for verb, target in product(verbs.split(","), targets):
+            qualified, slash, subresource = target.partition("/")
+            resource, _, group = qualified.partition(".")
+            permissions.add(Permission(verb, group, resource + slash + subresource))
+    return frozenset(permissions)
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """The permissions that one binding gives through one role.
+
+    Attributes:
+        namespace: Where they apply. `*` is the whole cluster.
+        role: The role that has the rules. It may be aggregated into the one that `binding` names.
+        assumption: Why the permissions are assumed. Empty if they were read from the role.
+        has_copies: Whether the binding or role is defined several times, as it is for several environments.
+    """
+
+    namespace: str
+    permissions: Permissions
+    binding: Document | None = None
+    role: Document | None = None
+    assumption: str = ""
+    has_copies: bool = False
+
+
+class Rbac:
+    """The roles and bindings among the deployed `objects`, plus Kubernetes' built-in roles."""
+
+    def __init__(self, objects: Iterable[Document]) -> None:
+        self._objects: defaultdict[tuple[str, str], list[Document]] = defaultdict(list)
+        self._cluster_roles: list[Document] = []
+        # Maps an account's name to each binding for it, with the account's namespace. `*` is a group.
+        self._bindings: defaultdict[str, list[tuple[str, Document]]] = defaultdict(list)
+        self._read_rules = cache(_read_rules)
+        self._aggregate = cache(self._list_aggregated)
+        for document in (*objects, *_load_built_in_roles()):
+            ref = document.ref
+            if ref.kind not in _KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
+                continue
+            self._objects[ref.kind, ref.name or ""].append(document)
+            if ref.kind == "ClusterRole":
+                self._cluster_roles.append(document)
+            for namespace, name in _list_subjects(document):
+                self._bindings[name].append((namespace, document))
+
+    def mentions(self, account: NamespacedName) -> bool:
+        """Return whether a ServiceAccount is defined, or is named by a binding."""
+        namespace, name = account
+        is_bound = any(may_be_same(namespace, bound) for bound, _ in self._bindings.get(name, ()))
+        return is_bound or bool(self._find("ServiceAccount", name, namespace))
+
+    def list_grants(self, account: NamespacedName) -> list[Grant]:
+        """Return what a ServiceAccount may do. The name `*` stands for all accounts of the namespace."""
+        namespace, name = account
+        grants: list[Grant] = []
+        for subject in self._bindings if name == ANY else (name, ANY):
+            for bound_namespace, binding in self._bindings.get(subject, ()):
+                if may_be_same(namespace, bound_namespace):
+                    grants += self._resolve(binding, namespace)
+        return grants
+
+    def _find(self, kind: str, name: str, namespace: str | None) -> list[Document]:
+        named = self._objects.get((kind, name), [])
+        if kind.startswith("Cluster"):
+            return named
+        return [document for document in named if may_be_same(document.ref.namespace, namespace)]
+
+    def _resolve(self, binding: Document, default_namespace: str) -> Iterator[Grant]:
+        ref = binding.ref
+        namespace = ANY if ref.kind == "ClusterRoleBinding" else ref.namespace or default_namespace or ANY
+        kind, name = (str(get_field(binding.value, "roleRef", key)) for key in ("kind", "name"))
+        copies = self._find(kind, name, ref.namespace)
+        has_copies = len(copies) > 1 or len(self._find(ref.kind, ref.name or "", ref.namespace)) > 1
+        roles = [role for copy in copies for role in self._aggregate(copy)]
+        if not roles:
+            assumption = f"the rules of {kind} {name} are not in the repository"
+            yield Grant(namespace, EVERYTHING, binding, assumption=assumption)
+        for role in dict.fromkeys(roles):
+            yield Grant(namespace, self._read_rules(role), binding, role, has_copies=has_copies)
+
+    def _list_aggregated(self, top: Document) -> list[Document]:
+        """Return the roles that supply a role's rules: itself, or those that it aggregates at any depth."""
+        roles = [top]
+        for role in roles:
+            for selector in get_list(role.value, "aggregationRule", "clusterRoleSelectors"):
+                for candidate in self._cluster_roles:
+                    if candidate not in roles and matches_selector(selector, candidate.value):
+                        roles.append(candidate)
+        return [role for role in roles if role.value.get("rules") or not role.value.get("aggregationRule")]
+
+
+@cache
+def _load_built_in_roles() -> list[Document]:
+    """Return the built-in roles. Their `path` is empty."""
+    data = resources.files(__package__).joinpath("roles.yaml").read_bytes()
+    return [Document("", role.value, role.locator) for role in read_yaml(data)]
+
+
+def _list_subjects(binding: Document) -> Iterator[NamespacedName]:
+    """Yield the accounts that a binding applies to. An empty namespace and the name `*` match all."""
+    for subject in get_list(binding.value, "subjects"):
+        match get_field(subject, "kind"), str(get_field(subject, "name")).split(":"):
+            case "ServiceAccount", [name]:
+                yield str(subject.get("namespace") or binding.ref.namespace or ""), name
+            case "User", ["system", "serviceaccount", namespace, name]:
+                yield namespace, name
+            case "Group", ["system", "serviceaccounts", namespace]:
+                yield namespace, ANY
+            case "Group", ["system", "serviceaccounts" | "authenticated"]:
+                yield "", ANY
+
+
+def _read_rules(role: Document) -> Permissions:
+    permissions: set[Permission] = set()
+    for rule in get_list(role.value, "rules"):
+        verbs, names = _read_list(rule, "verbs"), _read_list(rule, "resourceNames") or [""]
+        for factors in (
+            (verbs, _read_list(rule, "apiGroups"), _read_list(rule, "resources"), names),
+            (verbs, [URL_GROUP], _read_list(rule, "nonResourceURLs"), [""]),
+        ):
+            # A small manifest could otherwise exhaust the reviewer's memory.
+            if math.prod(map(len, factors)) > _MAX_PERMISSIONS_PER_RULE:
+                return EVERYTHING
+            permissions.update(map(Permission._make, product(*factors)))
+    return frozenset(permissions)
+
+
+def _read_list(rule: object, key: str) -> list[str]:
+    # The API server reads null as "", which is the core group. A Flux variable could have any value.
+    return [ANY if "${" in str(entry) else str(entry or "") for entry in get_list(rule, key)]

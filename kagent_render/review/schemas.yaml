@@ -1,0 +1,156 @@
+# The JSON Schemas of `show -o json` and `diff -o json`. A release may add keys without changing `version`.
+show:
+  $schema: https://json-schema.org/draft/2020-12/schema
+  title: The output of kagent-render show
+  type: object
+  required: [version, agents, unreviewed, diagnostics]
+  properties:
+    version: {const: 1}
+    diagnostics: &diagnostics
+      type: array
+      description: Errors and warnings. After an error, agents may be missing.
+      items:
+        type: object
+        required: [reason, severity, message]
+    unreviewed: &unreviewed
+      type: array
+      description: Files that may affect agents, but could not be read.
+      items:
+        type: object
+        required: [path, reason]
+        properties:
+          path: {type: string}
+          reason: {type: string}
+    agents:
+      type: array
+      items:
+        type: object
+        required: [kind, id, namespace, name, project, labels, valid, abilities, deadEnds]
+        properties:
+          kind: &kind {enum: [Agent, PlatformAgent]}
+          id: &id {type: string, description: "NAMESPACE/NAME, with the Harness between them if that is ambiguous."}
+          namespace: {type: string}
+          name: {type: string}
+          project: {type: string}
+          labels: {type: object, additionalProperties: {type: string}}
+          valid: {type: boolean, description: "If false, the agent has the ability `unknown`."}
+          deadEnds:
+            <<: &strings {type: array, items: {type: string}}
+            description: The Services on the way to its MCP servers whose workloads are not in the repository.
+          abilities:
+            type: array
+            description: One entry for each combination of `ability`, `approval` and `assumed`.
+            items:
+              type: object
+              required: [ability, namespaces, approval, assumed, tools, delegated, summary, via, fixes]
+              properties:
+                ability: {enum: [read-secrets, change-cluster, run-code, send-data, write, unknown]}
+                namespaces: {<<: *strings, description: '["*"] for the whole cluster. Empty if it is not about namespaces.'}
+                approval: {type: boolean, description: A person must approve each call.}
+                assumed: {type: boolean, description: "A role or account is not in the repository. `via` says which."}
+                tools: {<<: *strings, description: "`*` stands for tools whose names are unknown."}
+                delegated: {type: boolean, description: "The agent has it, in some namespace, only through a sub-agent."}
+                summary: {type: string, description: For people. The wording may change.}
+                via: {<<: *strings, description: "Each path that grants it, with files and lines."}
+                fixes: {<<: *strings, description: "For each entry of `via`, how to close it. May be an empty string."}
+          harness: {type: string}
+          target: {type: string}
+          variant: {type: string}
+          image: &optional {type: [string, "null"]}
+          members:
+            type: array
+            description: The agent, whose `path` is empty, and each sub-agent.
+            items:
+              type: object
+              required: [path, boundary, description, prompt, model, servers, skills, settings]
+              properties:
+                path: {type: string}
+                boundary: {type: string, description: The `path` of its entry in `boundaries`.}
+                description: {type: string}
+                prompt: {type: string}
+                model: {type: [object, "null"], required: [provider, name, endpoint]}
+                skills: {type: array, items: {type: object, required: [name, source, digest]}}
+                settings: &settings {type: array, items: {type: object, required: [topic, name, value]}}
+                servers:
+                  type: array
+                  items:
+                    type: object
+                    required: [kind, name, url, tools]
+                    properties:
+                      tools:
+                        type: array
+                        items:
+                          type: object
+                          required: [name, requireApproval, access]
+                          properties:
+                            name: {type: string, description: "`*` means all tools."}
+                            requireApproval: {type: boolean}
+                            access:
+                              enum: [read-only, additive, destructive, null]
+                              description: What the tool's pin says, or null if it has none.
+          boundaries:
+            type: array
+            description: Each sandbox or Pod.
+            items: {type: object, required: [path, secrets, hosts, hostsEnforced, builtinTools]}
+          runtime:
+            type: [object, "null"]
+            description: The runtime's `capabilities`, and whether it meets each of `requirements` (null if untested).
+          plugins: {type: array, description: Only for a PlatformAgent.}
+          settings: *settings
+diff:
+  $schema: https://json-schema.org/draft/2020-12/schema
+  title: The output of kagent-render diff
+  type: object
+  required: [version, verdict, differs, widens, risky, base, head, roots, agents, unreviewed, unchanged, diagnostics]
+  properties:
+    version: {const: 1}
+    verdict: {type: string, description: For people. The wording may change.}
+    differs: {type: boolean}
+    widens: {type: boolean, description: "`--fail-on widening` fails."}
+    risky: &risky {type: boolean, description: "`--fail-on risk` fails."}
+    base: &side {type: object, required: [name, commit]}
+    head: *side
+    unchanged: {type: integer, description: The number of agents that are not listed.}
+    diagnostics: *diagnostics
+    unreviewed: *unreviewed
+    tests: {type: array, items: {type: object, required: [root, agent, name, status]}}
+    roots: {type: array, description: Changes to whole projects., items: {$ref: "#/$defs/subject"}}
+    agents:
+      type: array
+      items:
+        $ref: "#/$defs/subject"
+        required: [kind, id, namespace, name]
+        properties:
+          kind: *kind
+          id: *id
+          namespace: {type: string}
+          name: {type: string}
+          harness: *optional
+  $defs:
+    subject:
+      type: object
+      required: [root, change, effect, risky, doubts, changes]
+      properties:
+        root: {type: string}
+        change: &change {enum: [added, removed, changed, null]}
+        effect: &effect {enum: [widens, narrows, neutral]}
+        risky: *risky
+        doubts: {type: array, description: "Problems that may hide a change, such as a stale lock."}
+        changes:
+          type: array
+          items:
+            type: object
+            required: [topic, place, name, change, effect, risky, before, after, ability]
+            properties:
+              topic: {type: string}
+              place: {type: string, description: The path of a sub-agent or the name of a plugin.}
+              name: {type: string, description: For people. The wording may change.}
+              change: *change
+              effect: *effect
+              risky: *risky
+              before: *optional
+              after: *optional
+              ability:
+                type: [object, "null"]
+                description: The ability that is gained or lost. The keys mean the same as in `show`.
+                required: [ability, namespaces, approval, assumed, tools]
