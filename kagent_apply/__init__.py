@@ -1,7 +1,7 @@
 """Run instances of the agents that are committed to a Git repository.
 
-Use `serve` to start a server and `Client` to call one. Both require the `apply` extra. They are imported on
-first use, which keeps `kagent-apply --version` fast.
+`serve` starts a server and requires the `apply` extra. `Client` calls one and requires the `client` extra.
+They are imported on first use, which keeps `kagent-apply --version` fast.
 """
 
 from importlib import import_module
@@ -10,30 +10,37 @@ from typing import TYPE_CHECKING
 from kagent_apply.errors import ApplyError, ConfigError, RequestError, ServerUnreachableError
 
 if TYPE_CHECKING:
-    from kagent_apply.client import Client
+    from kagent_apply.client import Chat, Client
     from kagent_apply.server.app import RunningServer, serve
     from kagent_apply.settings.model import Settings
+    from kagent_runtime.approvals import Decision, ToolCall
 
 __all__ = [
     "ApplyError",
+    "Chat",
     "Client",
     "ConfigError",
+    "Decision",
     "RequestError",
     "RunningServer",
     "ServerUnreachableError",
     "Settings",
+    "ToolCall",
     "serve",
 ]
 
 _MODULES = {
-    "Client": "client",
-    "RunningServer": "server.app",
-    "Settings": "settings.model",
-    "serve": "server.app",
+    "Chat": ".client",
+    "Client": ".client",
+    "Decision": "kagent_runtime.approvals",
+    "RunningServer": ".server.app",
+    "Settings": ".settings.model",
+    "ToolCall": "kagent_runtime.approvals",
+    "serve": ".server.app",
 }
 
 
 def __getattr__(name: str) -> object:
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
+    return getattr(import_module(_MODULES[name], __name__), name)

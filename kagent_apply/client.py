@@ -6,7 +6,7 @@ import json
 import threading
 import time
 import uuid
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
@@ -17,6 +17,7 @@ from google.rpc import error_details_pb2, status_pb2
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1 import checkpoints_pb2
+from kagent_apply.cli.names import resolve_agent
 from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError, describe_os_error
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.common.diagnostics.text import printable
@@ -25,7 +26,7 @@ from kagent_render.common.net import Backoff, Deadline
 if TYPE_CHECKING:
     from a2a.types import a2a_pb2  # Slow to import, so only the conversation methods load it.
 
-    from kagent_runtime.approvals import Decision
+    from kagent_runtime.approvals import Decision, ToolCall
 
 ResponseT = TypeVar("ResponseT", bound=Message)
 
@@ -57,9 +58,8 @@ class Client:
 
     ```python
     with Client("localhost:8084") as client:
-        instance = client.create("team", harness="python", template="assistant")
-        task = client.send("team", instance.id, "Hello")
-        print(task.artifacts[0].parts[0].text)
+        chat = client.start("assistant")
+        print("".join(chat.stream("Hello")))
     ```
 
     Methods return protobuf messages and raise `RequestError` on failure. List methods merge all pages into
@@ -125,6 +125,18 @@ class Client:
     def close(self) -> None:
         """Close the connection."""
         self._channel.close()
+
+    def start(self, agent: str, *, request_id: str | None = None) -> Chat:
+        """Create an instance of an agent, and return its conversation. `request_id` works as in `create`.
+
+        `agent` is `NAME` or `NAMESPACE/NAME`. If you may not list agents, pass `NAMESPACE/HARNESS/NAME`.
+
+        Raises:
+            ConfigError: The name does not match exactly one agent.
+        """
+        namespace, harness, template = resolve_agent(self, "", agent)
+        instance = self.create(namespace, harness=harness, template=template, request_id=request_id)
+        return Chat(self, namespace, instance.id)
 
     def create(
         self,
@@ -503,6 +515,43 @@ class Client:
         finally:
             timer.cancel()
             call.cancel()
+
+
+class Chat:
+    """The conversation with one instance, as text. Get one from `Client.start`.
+
+    Attributes:
+        pending: The tool calls that wait for approval, once a stream has ended.
+    """
+
+    def __init__(self, client: Client, namespace: str, instance_id: str) -> None:
+        self.client, self.namespace, self.instance_id = client, namespace, instance_id
+        self.pending: Sequence[ToolCall] = ()
+        self._waiting: a2a_pb2.Task | None = None
+
+    def stream(self, content: str | Sequence[Decision]) -> Iterator[str]:
+        """Send a message, or a decision for each pending call, and yield the reply's text as it arrives.
+
+        Raises:
+            RequestError: The request was rejected, or the turn failed or was canceled.
+        """
+        from a2a.types import a2a_pb2
+
+        from kagent_runtime import approvals, protocol
+
+        task = self._waiting or a2a_pb2.Task()
+        shown = protocol.reply_text(task)
+        for event in self.client.stream(self.namespace, self.instance_id, content, task_id=task.id):
+            protocol.apply_event(task, event)
+            self.pending = approvals.pending_calls(task.status)
+            self._waiting = task if task.status.state in protocol.WAITING_STATES else None
+            if (reply := protocol.reply_text(task)) != shown:
+                yield reply.removeprefix(shown)
+                shown = reply
+        if failure := protocol.read_failure(task.status):
+            raise RequestError(failure.message, failure.hint, reason=failure.reason)
+        if self._waiting is None and task.status.state != a2a_pb2.TASK_STATE_COMPLETED:
+            raise RequestError("the turn did not complete", "send the message again")
 
 
 def _read_file(path: str | Path) -> bytes:

@@ -27,7 +27,7 @@ from mcp.client.streamable_http import streamable_http_client
 from kagent_runtime import usage
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import Progress, Turn, lost_session_marker, redact, root_cause, write_durably
-from kagent_runtime.pins import Definition, describe_drift, find_undeclared, read_pin
+from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 
@@ -420,6 +420,8 @@ async def _call_pinned(
 ) -> str:
     if undeclared := list(find_undeclared(arguments, schema)):
         raise ToolError(f"The call did not run. The tool has no argument named {', '.join(undeclared)}.")
+    if invalid := find_invalid(arguments, schema):
+        raise ToolError(f"The call did not run. Correct these arguments: {'; '.join(invalid)}")
     return await call(arguments)
 
 

@@ -4,14 +4,23 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from kagent_runtime.engine import TurnError
 from kagent_runtime.skills import read_skill
 
 Definition = dict[str, Any]
 """A tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format."""
+
+_UNORDERED: Final = ("required", "enum", "type", "allOf", "anyOf", "oneOf")
+"""The lists in a JSON Schema whose order has no meaning. Some servers shuffle them on each start."""
+_ENFORCED: Final = (
+    *("type", "enum", "const"),
+    *("properties", "additionalProperties", "items", "prefixItems", "allOf", "anyOf", "$ref"),
+)
+"""The keywords that a pin enforces, and those that lead to them. The server checks the rest."""
 
 
 def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
@@ -33,17 +42,62 @@ def describe_drift(
     """Summarize how a server's tools differ from the pinned ones. The result is empty if they do not."""
     groups = {
         "changed": [
-            it for it in pinned if it in offered and _normalize(pinned[it]) != _normalize(offered[it])
+            name for name in pinned if name in offered and not is_equivalent(pinned[name], offered[name])
         ],
-        "removed": [it for it in pinned if it not in offered],
-        "new": [it for it in offered if it not in pinned] if report_new else [],
+        "removed": [name for name in pinned if name not in offered],
+        "new": [name for name in offered if name not in pinned] if report_new else [],
     }
     return "; ".join(f"{change}: {', '.join(sorted(names))}" for change, names in groups.items() if names)
 
 
-def _normalize(definition: Definition) -> object:
-    """Convert all numbers to floats for comparison, because pinning rounds integers above 64 bits."""
-    return json.loads(json.dumps(definition), parse_int=float)
+def is_equivalent(first: Definition, second: Definition) -> bool:
+    """Return whether two definitions differ at most in an order that has no meaning."""
+    return _normalize(first) == _normalize(second)
+
+
+def _normalize(definition: Definition) -> str:
+    def sort_lists(schema: dict[str, Any]) -> dict[str, Any]:
+        for keyword in _UNORDERED:
+            if isinstance(schema.get(keyword), list):
+                schema[keyword].sort(key=json.dumps)
+        return schema
+
+    # All numbers become floats, because pinning rounds integers above 64 bits.
+    text = json.dumps(definition, sort_keys=True)
+    return json.dumps(json.loads(text, parse_int=float, object_hook=sort_lists))
+
+
+def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> list[str]:
+    """Describe each argument whose type or value the pinned schema does not allow.
+
+    A server may have added a value such as `delete` to an enum since the review.
+    """
+    from jsonschema import Draft202012Validator, validators  # Slow to import.
+    from referencing import Registry
+
+    def translate(node: dict[str, Any]) -> dict[str, Any]:
+        """Rewrite the forms of older dialects."""
+        if isinstance(node.get("$schema"), str):  # It would select a validator with all keywords.
+            del node["$schema"]
+        if isinstance(node.get("items"), list):
+            node["prefixItems"] = node.pop("items")
+        if node.get("nullable") is True and isinstance(node.get("type"), str):
+            node["type"] = [node["type"], "null"]
+        return node
+
+    keywords = {name: Draft202012Validator.VALIDATORS[name] for name in _ENFORCED}
+    keywords["oneOf"] = keywords["anyOf"]  # Its branches may differ only in keywords that are not enforced.
+    create = validators.create({}, keywords, type_checker=Draft202012Validator.TYPE_CHECKER)
+    # With an empty registry, a `$ref` to a URL is never downloaded.
+    validator = create(json.loads(json.dumps(schema), object_hook=translate), registry=Registry())
+    problems: list[str] = []
+    # A malformed schema raises. That must neither block the tool nor exempt other arguments.
+    for part in (*({name: value} for name, value in arguments.items()), arguments):
+        with suppress(Exception):
+            problems += (
+                f"{error.json_path}: {error.message[-300:]}" for error in validator.iter_errors(part)
+            )
+    return list(dict.fromkeys(problems))
 
 
 def find_undeclared(value: object, schema: Any, root: Any = None, path: str = "") -> Iterator[str]:

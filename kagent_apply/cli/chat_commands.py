@@ -77,7 +77,9 @@ class ChatCommands:
                     _note(text)
             case ["/save-test", *title] if title:
                 path = self._require_development("/save-test").save_test(instance_id, " ".join(title))
-                _note(f"Saved {path}. Check its tool results for private data, then run `kagent-apply test`.")
+                _note(
+                    f"Saved {path}. Check its evaluators, remove private data, then run `kagent-apply test`."
+                )
             case ["/list"]:
                 self._list(instance_id)
             case ["/checkpoint"]:

@@ -19,6 +19,7 @@ COMMANDS: Final = {
         "run": "Chat with an agent from the working tree",
         "tools": "Pin the tools of MCP servers, and check them for drift",
         "test": "Test the behavior of agents, with mock tools",
+        "defaults": "Save local options for this project",
     },
     "Run a server": {
         "serve": "Serve the agents in Git or in a cluster",
@@ -75,7 +76,7 @@ _LOCATIONS: Final = {
 }
 
 # These commands are not clients of a separate server, so their work ends when they exit.
-_LOCAL_COMMANDS: Final = ("run", "tools", "test", "serve", "doctor", "conformance")
+_LOCAL_COMMANDS: Final = ("run", "tools", "test", "defaults", "serve", "doctor", "conformance")
 
 completion = completion_command("kagent-apply")
 

@@ -2,32 +2,29 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import re
 import shlex
 import signal
 import sys
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
-import kagent_render
 from kagent_apply.cli.conversations import converse, read_message
+from kagent_apply.cli.defaults import LocalFlags, local_options, open_project, parse_assignments
 from kagent_apply.cli.names import choose_agent, shorten_names
-from kagent_apply.cli.options import FILE, FORMATS, detect_screen
+from kagent_apply.cli.options import FORMATS, detect_screen
 from kagent_apply.cli.preview.servers import McpOptions, check_names, open_replacements, suggest_replacement
 from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.errors import ConfigError
 from kagent_render.common.console import (
     Command,
     ExitCode,
-    add_options,
     color_option,
-    option_section,
     output_option,
     path_option,
 )
@@ -37,89 +34,6 @@ from kagent_render.common.errors import RenderError
 if TYPE_CHECKING:
     from kagent_apply.backends.local.overrides import Endpoint
     from kagent_apply.cli.preview.session import Session
-    from kagent_render import Project
-
-_URL = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
-
-_model = option_section("Models and credentials")
-_servers = option_section("MCP servers")
-secrets_option = _model(
-    "--secrets", type=FILE, help="Kubernetes Secret manifests with the agents' credentials."
-)
-
-
-def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
-    if value and not _URL.fullmatch(value):
-        raise click.BadParameter("expected a URL without credentials, such as `http://localhost:11434/v1`")
-    return value
-
-
-model_options = add_options(
-    _model("--model", default="", metavar="NAME", help="Use this model for the agent and its sub-agents."),
-    _model(
-        "--base-url",
-        default="",
-        metavar="URL",
-        callback=_validate_url,
-        help="Use this OpenAI-compatible endpoint. `codex` agents need its Responses API, and `claude` agents"
-        " need Anthropic's Messages API.",
-    ),
-)
-
-
-def _parse_assignments(
-    _context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
-) -> dict[str, str]:
-    assignments = {}
-    for name, _, value in (it.partition("=") for it in values):
-        if not re.fullmatch(r"[\w.-]+", name) or not value.strip():
-            raise click.BadParameter(f"expected `{parameter.metavar}`")
-        if name in assignments:
-            raise click.BadParameter(f"`{name}` is given twice")
-        assignments[name] = value
-    return assignments
-
-
-def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add `--mcp` and its related flags to a click command, which receives them as `mcp: McpOptions`."""
-
-    @_servers(
-        "--mcp",
-        multiple=True,
-        metavar="NAME=URL|COMMAND|none",
-        callback=_parse_assignments,
-        help="Replace an MCP server with a URL or a stdio command, or omit it (`none`). Can be repeated.",
-    )
-    @_servers("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Env var for --mcp commands.")
-    @_servers(
-        "--mcp-secrets", multiple=True, metavar="NAME", help="Send the Secrets of NAME to its --mcp URL."
-    )
-    @functools.wraps(function)
-    def wrapper(
-        mcp: dict[str, str], mcp_env: tuple[str, ...], mcp_secrets: tuple[str, ...], **others: Any
-    ) -> None:
-        for name, value in mcp.items():
-            try:
-                is_valid = bool(
-                    _URL.fullmatch(value.partition("?")[0])
-                    if re.match(r"\w+://", value)
-                    else shlex.split(value)
-                )
-            except ValueError:
-                is_valid = False
-            if not is_valid:
-                message = f"`{name}` needs an HTTP URL without credentials, or a command with balanced quotes"
-                raise click.BadParameter(message, param_hint="--mcp")
-        variables = {}
-        for name, has_value, value in (it.partition("=") for it in mcp_env):
-            if not has_value and name not in os.environ:
-                raise click.BadParameter(f"the variable `{name}` is not set", param_hint="--mcp-env")
-            variables[name] = value if has_value else os.environ[name]
-        for name in (it for it in mcp_secrets if not _URL.match(mcp.get(it, ""))):
-            raise click.BadParameter(f"`{name}` also needs `--mcp {name}=URL`", param_hint="--mcp-secrets")
-        function(mcp=McpOptions(mcp, variables, mcp_secrets), **others)
-
-    return wrapper
 
 
 @click.command(cls=Command)
@@ -127,17 +41,15 @@ def mcp_options(function: Callable[..., None]) -> Callable[..., None]:
 @path_option
 @click.option("-m", "--message", callback=read_message, help="Send one message and exit. `-` reads stdin.")
 @click.option("--continue", "resume", is_flag=True, help="Continue the latest conversation.")
-@secrets_option
-@model_options
 @click.option(
     "--skill",
     "skills",
     multiple=True,
     metavar="NAME=DIR",
-    callback=_parse_assignments,
+    callback=parse_assignments,
     help="Replace or add a skill from a local directory. Can be repeated.",
 )
-@mcp_options
+@local_options
 @output_option(FORMATS)
 @color_option
 def command(
@@ -145,11 +57,8 @@ def command(
     path: Path,
     message: str | None,
     resume: bool,
-    secrets: Path | None,
-    model: str,
-    base_url: str,
     skills: dict[str, str],
-    mcp: McpOptions,
+    local: LocalFlags,
     output: str,
     color: str,
 ) -> None:
@@ -157,8 +66,7 @@ def command(
 
     AGENT is NAME or NAMESPACE/NAME. Omit it if the project has one top-level agent.
     The agent runs in local processes, without a sandbox.
-    In the chat, /reload applies your edits, /retry repeats the last message, /tools lists the tools and
-    /save-test NAME saves a test case.
+    In the chat, /reload applies your edits, /retry replaces the last turn, and /help lists the rest.
 
     Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
     These variables are sent only to their provider's own host.
@@ -189,10 +97,16 @@ def command(
         conversation = Conversation.new(
             workspace.path, pair or choose_agent("", workspace.top_level_agents())
         )
-    conversation.model = model or conversation.model
-    conversation.base_url = base_url or conversation.base_url
+    settings = local.with_defaults(workspace.path)
+    chosen = local if resume else settings  # A conversation keeps its model if the defaults change.
+    conversation.model = chosen.model or conversation.model
+    conversation.base_url = chosen.base_url or conversation.base_url
     pair = choose_agent(conversation.pair, pairs)
-    check_names(mcp.replacements, workspace.plan.servers)
+    check_names(local.mcp, workspace.plan.servers)
+    secrets, mcp = (
+        settings.secrets,
+        settings.select_servers([server.name for server in workspace.plan.servers]),
+    )
     revision = workspace.revision(pair)
     _print_warnings(workspace, pair, mcp)
 
@@ -214,9 +128,8 @@ def command(
             short = instance.id[-8:]
             click.echo(f"Details: kagent-apply transcript {short}, kagent-apply logs {short}", err=True)
         again = ["kagent-apply", "run", "--continue", *(["--path", str(path)] if path != Path() else [])]
-        again += ["--secrets", str(secrets)] if secrets else []
         again += (word for name, it in skills.items() for word in ("--skill", f"{name}={it}"))
-        again += _repeat_mcp_options(mcp)
+        again += replace(local, model=None, base_url=None).to_arguments()
         terminal = Terminal(
             session.client,
             instance.namespace,
@@ -282,7 +195,10 @@ class Development:
         secrets = read_secrets(self.secrets) if self.secrets else Secrets()
         completed = remove_secrets(completed, secrets, self.mcp.credentials)
         return os.path.relpath(
-            self.workspace.path / save_case(self.workspace.path, self.pair, name, completed)
+            self.workspace.path
+            / save_case(
+                self.workspace.path, self.pair, name, completed, self.workspace.pinned_tools(self.pair)
+            )
         )
 
     def _compile(self) -> None:
@@ -294,15 +210,6 @@ class Development:
 
     def _revision_of(self, instance_id: str) -> str:
         return self.session.client.get(self.session.instance.namespace, instance_id).prepared_revision
-
-
-def open_project(path: Path) -> Project:
-    """Open the one project at `path`. Raise ConfigError or RenderError if there is not exactly one."""
-    projects = kagent_render.Project.discover(path)
-    if len(projects) > 1:
-        options = ", ".join(f"`--path {shlex.quote(os.path.relpath(it.path))}`" for it in projects)
-        raise ConfigError(f"`{path}` contains {len(projects)} projects", printable(f"pass one of {options}"))
-    return projects[0] if projects else kagent_render.Project.open(path)  # `open` reports that there is none
 
 
 def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
@@ -322,11 +229,3 @@ def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
             )
         if hint:
             click.echo(f"warning: the MCP server `{server.name}` {problem}\n  hint: {hint}", err=True)
-
-
-def _repeat_mcp_options(mcp: McpOptions) -> Iterator[str]:
-    """Convert MCP options back to command-line arguments, omitting values that may be credentials."""
-    for name, value in mcp.replacements.items():
-        yield from ("--mcp", f"{name}={value.partition('?')[0] if _URL.match(value) else value}")
-    yield from (word for name in mcp.environment for word in ("--mcp-env", name))
-    yield from (word for name in mcp.keep_secrets for word in ("--mcp-secrets", name))

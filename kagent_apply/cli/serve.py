@@ -7,11 +7,15 @@ import os
 import signal
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
+import kagent_render
+from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
+from kagent_apply.cli.preview.servers import McpOptions, check_names, open_replacements
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, flag_name, load_settings
@@ -26,10 +30,14 @@ from kagent_render.common.console import (
 )
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
 
 _LOGGER: Final = logging.getLogger(__name__)
 
 _MARKS: Final = {"ok": ("✓", "green"), "failed": ("✗", "red"), "skipped": ("?", "yellow")}
+
+_LOCAL_SETTINGS: Final = ("secrets", "model", "base_url")
+"""The settings whose flags `serve` shares with `run`."""
 
 _CLUSTER_MODES: Final = {
     "all": "writing status and deleting unused ActorTemplates",
@@ -45,6 +53,8 @@ def setting_options(*, hidden: bool = False) -> Decorator:
     """
     options = [click.option("--config", type=Path, metavar="FILE", help="YAML settings file.")]
     for name, field in Settings.model_fields.items():
+        if name in _LOCAL_SETTINGS:
+            continue
         assert isinstance(field.json_schema_extra, dict)
         text = str(field.description)
         if field.default:
@@ -60,17 +70,18 @@ def setting_options(*, hidden: bool = False) -> Decorator:
 
 @click.command(cls=Command)
 @setting_options()
-def command(config: Path | None, **flags: Any) -> None:
+@local_options
+def command(config: Path | None, local: LocalFlags, **flags: Any) -> None:
     """Run the server for the agents in a Git repository or a Kubernetes cluster.
 
-    Each option is also an environment variable, such as KAGENT_APPLY_TLS_CERT, and a key in the --config
-    file, such as `tls-cert`. Options override variables, and variables override the file.
+    Except for the --mcp options, each is also an environment variable, such as KAGENT_APPLY_TLS_CERT, and a
+    key in the --config file, such as `tls-cert`. Options override variables, which override the file.
 
     SIGTERM and SIGINT finish running requests and exit. SIGHUP polls for changes, reloads tokens, keys,
     policy and Secrets, and reopens the audit log.
     """
     with capture_signals() as signals:
-        drained = _run(_load_settings(config, flags), signals)
+        drained = _run(*_load_settings(config, local, flags), signals)
     if not drained:
         # Everything is closed, but a normal exit would wait for the threads of unfinished requests.
         sys.stderr.flush()
@@ -79,14 +90,15 @@ def command(config: Path | None, **flags: Any) -> None:
 
 @click.command(cls=Command)
 @setting_options(hidden=True)
-def doctor(config: Path | None, **flags: Any) -> None:
+@local_options
+def doctor(config: Path | None, local: LocalFlags, **flags: Any) -> None:
     """Check everything that `serve` needs, and say how to fix each failure.
 
     Pass the same options as to `serve`. Nothing is changed. The exit code is 1 if a check fails.
     """
     from kagent_apply.server.doctor import run_checks
 
-    settings, failed = _load_settings(config, flags), False
+    settings, failed = _load_settings(config, local, flags)[0], False
     for name, finding in run_checks(settings, state_directory(settings, os.environ, Path.home(), Path.cwd())):
         mark, color = _MARKS[finding.outcome]
         line = f"{click.style(mark, color)} {name}: {printable(finding.message)}"
@@ -97,7 +109,7 @@ def doctor(config: Path | None, **flags: Any) -> None:
     raise click.exceptions.Exit(ExitCode.FINDINGS if failed else ExitCode.CLEAN)
 
 
-def _run(settings: Settings, signals: SignalQueue) -> bool:
+def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
     """Serve until a stop signal arrives. Return whether all requests and operations finished in time."""
     # Imported late so that signals are already handled, and --help works without the `apply` extra.
     from kagent_apply.server.app import serve
@@ -107,7 +119,10 @@ def _run(settings: Settings, signals: SignalQueue) -> bool:
     style, had_terminal = LogFormat(settings.log_format), sys.stderr.isatty()
     with logging_to(sys.stderr, settings.log_level, style):
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
-        with serve(settings, on_start=signals.mark_serving) as server:
+        with (
+            open_replacements(mcp) as servers,
+            serve(settings, on_start=signals.mark_serving, mcp_servers=servers) as server,
+        ):
             _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/ID", server.http_url)
             _LOGGER.info("ready on %s", server.address)
             while (number := signals.next()) == signal.SIGHUP:
@@ -122,12 +137,31 @@ def _run(settings: Settings, signals: SignalQueue) -> bool:
             return drained
 
 
-def _load_settings(config: Path | None, flags: dict[str, Any]) -> Settings:
+def _load_settings(
+    config: Path | None, local: LocalFlags, flags: dict[str, Any]
+) -> tuple[Settings, McpOptions]:
+    flags |= {name: getattr(local, name) for name in _LOCAL_SETTINGS}
     path = config or os.environ.get(f"{ENV_PREFIX}CONFIG")
     settings, warnings = load_settings(flags, os.environ, _read_config_file(Path(path)) if path else None)
     for warning in warnings:
         click.echo(f"warning: {warning.message}\n  hint: {warning.hint}", err=True)
-    return select_project(settings)
+    if local.mcp and not settings.embedded:
+        raise ConfigError("`--mcp` requires `--substrate embedded`", "remove `--mcp`")
+    project = None
+    if settings.embedded and not settings.cluster and not settings.echo:
+        with suppress(
+            ConfigError, RenderError
+        ):  # A URL, or a repository of several projects, has no defaults.
+            project = open_project(Path(settings.repo, settings.path))
+    if project:
+        if local.mcp:
+            check_names(local.mcp, project.preview(kagent_render.Options(offline=True)).servers)
+        local = local.with_defaults(project.path)
+        unset = [name for name in _LOCAL_SETTINGS if name not in settings.model_fields_set]
+        settings = settings.model_copy(
+            update={name: value for name in unset if (value := getattr(local, name))}
+        )
+    return select_project(settings), local.select_servers(local.mcp)
 
 
 def _read_config_file(path: Path) -> ConfigFile:

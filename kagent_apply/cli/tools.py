@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import click
 
 import kagent_render
-from kagent_apply.cli.preview.servers import McpOptions, check_names, list_tools, open_replacements
-from kagent_apply.cli.run import mcp_options, open_project, secrets_option
+from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
+from kagent_apply.cli.preview.servers import check_names, list_tools, open_replacements
 from kagent_apply.errors import ConfigError
 from kagent_render.common.console import Command, ExitCode, path_option, print_error
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -35,17 +35,16 @@ def command() -> None:
 @command.command(cls=Command)
 @_servers_argument
 @path_option
-@secrets_option
-@mcp_options
-def pin(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOptions) -> None:
+@local_options
+def pin(names: tuple[str, ...], path: Path, local: LocalFlags) -> None:
     """Write each server's tools to .kagent/tools/NAMESPACE/SERVER.yaml.
 
     SERVER is NAME or NAMESPACE/NAME. By default, all servers that agents use are pinned. If one fails, no
     file is changed. If you marked a tool as `readOnly: true`, the mark is kept.
     """
     project = open_project(path)
-    servers = _select(project, names, mcp, lambda server: server.is_used)
-    with _connect(mcp, secrets) as fetch:
+    servers, settings = _select(project, names, local, lambda server: server.is_used)
+    with _connect(settings, servers) as fetch:
         pins = [(server, fetch(server)) for server in servers]
     for server, new in pins:
         if new != server.pin:
@@ -60,17 +59,18 @@ def pin(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOption
 @command.command(cls=Command)
 @_servers_argument
 @path_option
-@secrets_option
-@mcp_options
-def check(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOptions) -> None:
+@local_options
+def check(names: tuple[str, ...], path: Path, local: LocalFlags) -> None:
     """Compare each server's tools with its pin.
 
-    By default, all servers that have a pin are checked. The exit code is 1 if one has drifted, and 2 if one
-    cannot be checked.
+    By default, all servers that have a pin are checked. The exit code is 1 if a tool that an agent uses
+    has drifted, and 2 if a server cannot be checked.
     """
     status = ExitCode.CLEAN
-    servers = _select(open_project(path), names, mcp, lambda server: bool(server.pin or server.pin_error))
-    with _connect(mcp, secrets) as fetch:
+    servers, settings = _select(
+        open_project(path), names, local, lambda server: bool(server.pin or server.pin_error)
+    )
+    with _connect(settings, servers) as fetch:
         for server in servers:
             try:
                 if server.pin is None:
@@ -80,11 +80,13 @@ def check(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOpti
                 print_error(error.message, error.hint)
                 status = ExitCode.USAGE
                 continue
-            click.echo(
-                f"{server} {'matches its pin' if current == server.pin else 'has drifted from its pin'}"
+            has_drifted = any(map(server.is_tool_used, _list_changed_tools(server, current)))
+            verdict = (
+                "matches its pin" if current == server.pin else "differs only in tools that no agent uses"
             )
+            click.echo(f"{server} {'has drifted from its pin' if has_drifted else verdict}")
             _print_drift(server, current)
-            status = max(status, ExitCode.CLEAN if current == server.pin else ExitCode.FINDINGS)
+            status = max(status, ExitCode.FINDINGS if has_drifted else ExitCode.CLEAN)
     if status is ExitCode.FINDINGS:
         click.echo("To accept and review the changes, run `kagent-apply tools pin`.", err=True)
     raise click.exceptions.Exit(status)
@@ -93,25 +95,28 @@ def check(names: tuple[str, ...], path: Path, secrets: Path | None, mcp: McpOpti
 def _select(
     project: kagent_render.Project,
     names: tuple[str, ...],
-    mcp: McpOptions,
+    local: LocalFlags,
     by_default: Callable[[ToolServer], bool],
-) -> list[ToolServer]:
-    """Return the MCP servers in `names` or, if `names` is empty, those for which `by_default` is true."""
+) -> tuple[list[ToolServer], LocalFlags]:
+    """Return the MCP servers in `names`, or else those that `by_default` accepts, and the options to use."""
+    settings = local.with_defaults(project.path)
     plan = project.preview(kagent_render.Options(offline=True))
     if plan.servers:
-        check_names([*names, *mcp.replacements], plan.servers)
+        check_names([*names, *local.mcp], plan.servers)
     selected = [
         server
         for server in plan.servers
         if ({server.name, str(server)} & set(names) if names else by_default(server))
-        and mcp.replacements.get(server.name) != "none"
+        and settings.mcp.get(server.name) != "none"
     ]
     error = next((it for it in plan.diagnostics if it.is_error), None)
     cause = error and printable(f"{error.source}: {error.message} ({error.reason})")
     if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
         if error and not names:
             click.echo(f"warning: this error may cause MCP servers to be skipped: {cause}", err=True)
-        return selected
+        if error:  # The bindings of an invalid agent are unknown, so any tool may be in use.
+            selected = [replace(server, tool_lists=((),)) for server in selected]
+        return selected, settings
     if error:
         raise ConfigError(f"no MCP server found, possibly due to this error: {cause}", error.hint)
     raise ConfigError(
@@ -121,10 +126,11 @@ def _select(
 
 
 @contextmanager
-def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[ToolServer], ToolPin]]:
+def _connect(settings: LocalFlags, servers: list[ToolServer]) -> Iterator[Callable[[ToolServer], ToolPin]]:
     """Yield a function that fetches an MCP server's current tool definitions as a pin."""
     from kagent_apply.backends.local.secrets import Secrets, read_secrets
     from kagent_render.manifests.toolpins import ToolPin, parse_pin
+    from kagent_runtime.pins import is_equivalent
 
     def fetch(server: ToolServer) -> ToolPin:
         tools = list_tools(server, endpoints.get(server.name), secrets, mcp.credentials)
@@ -142,11 +148,13 @@ def _connect(mcp: McpOptions, secrets_file: Path | None) -> Iterator[Callable[[T
         new = parse_pin(server.namespace, server.name, text.encode(errors="replace"))
         if isinstance(new, Diagnostic):
             raise ConfigError(printable(f"the tools of `{server}` cannot be pinned: {new.message}"))
-        # An entry whose keys were only reordered stays as it is, so that the review does not show it.
-        same = {name: it for name, it in (server.pin or new).tools.items() if it == new.tools.get(name)}
+        # An entry that was only reordered stays as it is, so that the review does not show it.
+        kept = [old for old in (server.pin or new).tools.values() if old.name in new.tools]
+        same = {old.name: old for old in kept if is_equivalent(old.entry, new.tools[old.name].entry)}
         return replace(new, tools={**new.tools, **same})
 
-    secrets = read_secrets(secrets_file) if secrets_file else Secrets()
+    secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
+    mcp = settings.select_servers([server.name for server in servers])
     with open_replacements(mcp) as endpoints:
         yield fetch
 
@@ -157,10 +165,15 @@ def _unpinned_error(server: ToolServer) -> ConfigError:
     return ConfigError(f"the MCP server `{server}` has no pin", f"run `kagent-apply tools pin {server.name}`")
 
 
+def _list_changed_tools(server: ToolServer, new: ToolPin) -> list[str]:
+    old = server.pin.tools if server.pin else {}
+    return [name for name in sorted(old.keys() | new.tools.keys()) if old.get(name) != new.tools.get(name)]
+
+
 def _print_drift(server: ToolServer, new: ToolPin) -> None:
     old = server.pin.tools if server.pin else {}
-    for name in sorted(old.keys() | new.tools.keys()):
+    for name in _list_changed_tools(server, new):
         if name not in new.tools:
             click.echo(printable(f"  - {name}"))
-        elif old.get(name) != new.tools[name]:
+        else:
             click.echo(printable(f"  {'~' if name in old else '+'} {name} ({new.tools[name].access})"))

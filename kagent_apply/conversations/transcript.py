@@ -24,6 +24,7 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
     """Build a transcript turn from a task's events. Each Dedicated sub-agent's turn is nested in its call."""
     task, calls, asked = a2a_pb2.Task(), list[Json](), list[tuple[approvals.ToolCall, Json]]()
     running: dict[str, Json] = {}
+    preamble = ""  # What the agent wrote before its last call.
     for event in map(a2a_pb2.StreamResponse.FromString, tasks.events(stored.key)):
         protocol.apply_event(task, event)
         if requested := approvals.pending_calls(event.status_update.status):
@@ -31,12 +32,14 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
                 (it, _describe_call("tool", it.name, it.server, it.agent, it.arguments)) for it in requested
             ]
             calls += (call for _, call in asked)
+            preamble = protocol.reply_text(task)
         elif asked and event.task.history:
             _record_decisions(event.task.history[-1], asked)
             asked = []
         elif (activity := protocol.read_activity(event.status_update.status)) and activity.kind != "notice":
             if activity.phase == "started":
                 running[activity.id] = _record_start(activity, calls)
+                preamble = protocol.reply_text(task)
             elif call := running.pop(activity.id, None):
                 call |= {"status": activity.phase, "result": activity.detail}
     for child in tasks.children(stored):
@@ -49,6 +52,7 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
         "message": "\n".join(part.text for message in task.history[:1] for part in message.parts),
         "calls": calls,
         "reply": protocol.reply_text(task),
+        "answer": protocol.reply_text(task).removeprefix(preamble).strip(),
         "notices": MessageToDict(task.metadata).get(protocol.NOTICES_KEY, []),
         "failure": asdict(failure) if failure else None,
         "usage": usage.read_usage(task.metadata).payload() or None,

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from kagent_apply.backends.local.driver import Preview
+from kagent_apply.backends.local.overrides import Endpoint
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
@@ -21,7 +22,11 @@ _UPDATE_SECONDS: Final = 120.0
 
 @contextmanager
 def serve(
-    settings: Settings, *, on_start: Callable[[], None] | None = None, preview: Preview | None = None
+    settings: Settings,
+    *,
+    on_start: Callable[[], None] | None = None,
+    preview: Preview | None = None,
+    mcp_servers: Mapping[str, Endpoint | None] | None = None,
 ) -> Iterator[RunningServer]:
     """Run a server in background threads for the duration of a `with` block.
 
@@ -37,6 +42,7 @@ def serve(
         settings: The server's configuration.
         on_start: Called after initialization, just before the server starts to accept requests.
         preview: Serve this revision instead of the repository. Used by `kagent-apply run`.
+        mcp_servers: On the local backend, the replacement of each MCP server, by name. Used by `--mcp`.
 
     Raises:
         ConfigError: The settings are inconsistent or insecure, or a file, address or store is unusable.
@@ -45,7 +51,7 @@ def serve(
         raise SettingsError(problems)
     settings = select_project(settings)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
-    with open_components(settings, directory, preview) as components:
+    with open_components(settings, directory, preview, mcp_servers) as components:
         listener = build_server(components.dependencies, settings)
         server = RunningServer(settings, listener, components)
         if on_start:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -22,7 +22,7 @@ from kagent_apply.backends.local.driver import (
     Preview,
     open_local_driver,
 )
-from kagent_apply.backends.local.overrides import RunOverrides
+from kagent_apply.backends.local.overrides import Endpoint, RunOverrides
 from kagent_apply.backends.local.secrets import Secrets, read_secrets
 from kagent_apply.backends.substrate import v1, v1alpha1
 from kagent_apply.backends.substrate.driver import ActorDriver, DriverLookup, Route
@@ -114,7 +114,10 @@ class Components:
 
 @contextmanager
 def open_components(
-    settings: Settings, directory: Path, preview: Preview | None = None
+    settings: Settings,
+    directory: Path,
+    preview: Preview | None = None,
+    mcp_servers: Mapping[str, Endpoint | None] | None = None,
 ) -> Iterator[Components]:
     """Open the store, Substrate driver and other server components, and close them on exit.
 
@@ -123,14 +126,15 @@ def open_components(
     Raises:
         ConfigError: A component could not be opened.
     """
+    overrides = preview.overrides if preview else model_overrides(settings, mcp_servers)
     with ExitStack() as stack:
         with convert_startup_errors():
-            components = _build_components(settings, directory, preview, stack)
+            components = _build_components(settings, directory, preview, overrides, stack)
         yield components
 
 
 def _build_components(
-    settings: Settings, directory: Path, preview: Preview | None, stack: ExitStack
+    settings: Settings, directory: Path, preview: Preview | None, overrides: Overrides, stack: ExitStack
 ) -> Components:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     metrics = Metrics(__version__)
@@ -147,7 +151,6 @@ def _build_components(
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    overrides = preview.overrides if preview else model_overrides(settings)
     driver = open_actor_driver(
         settings, directory / "substrate", instrument, tools_url=tools.url, overrides=overrides
     )
@@ -298,9 +301,11 @@ def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcReco
     reporter.on_rpc(record)
 
 
-def model_overrides(settings: Settings) -> Overrides:
+def model_overrides(
+    settings: Settings, mcp_servers: Mapping[str, Endpoint | None] | None = None
+) -> Overrides:
     """Return the callback that gives local agents `--model`, `--base-url` and the environment's API keys."""
-    return RunOverrides(settings.model, settings.base_url, os.environ)
+    return RunOverrides(settings.model, settings.base_url, os.environ, mcp_servers or {})
 
 
 def open_actor_driver(

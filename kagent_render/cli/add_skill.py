@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 import yaml
-from ruamel.yaml import YAMLError
+from ruamel.yaml import CommentedMap, YAMLError
 
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.cli.options import CliOptions, shared_options
@@ -103,8 +103,11 @@ def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any])
         namespace = get_field(value, "metadata", "namespace") or ref.namespace
         found = get_field(value, "kind"), namespace, get_field(value, "metadata", "name")
         spec = get_field(value, "spec", "template", "inline") or get_field(value, "spec")
-        if found != (ref.kind, ref.namespace, ref.name) or not isinstance(spec, dict):
+        if found != (ref.kind, ref.namespace, ref.name) or not isinstance(spec, CommentedMap):
             return None
+        # The prompt is long and usually last, so a new list goes before it.
+        if "skills" not in spec and "systemPrompt" in spec:
+            spec.insert(list(spec).index("systemPrompt"), "skills", [])
         spec["skills"] = [*(spec.get("skills") or ()), add_styles(entry)]
         return Replacement([value])
 

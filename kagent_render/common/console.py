@@ -183,6 +183,37 @@ _SYNONYMS = {
 }
 """Maps command names from other tools, such as `lint`, to the equivalent commands to suggest."""
 
+_MAIN_COMMANDS = {
+    "kagent-render": (
+        "init",
+        "render",
+        "check",
+        "diff",
+        "show",
+        "graph",
+        "watch",
+        "upgrade",
+        "add-skill",
+        "vendor",
+        "verify",
+        "migrate",
+    ),
+    "kagent-apply": (
+        "run",
+        "test",
+        "tools",
+        "defaults",
+        "serve",
+        "doctor",
+        "create",
+        "chat",
+        "send",
+        "transcript",
+        "logs",
+    ),
+}
+"""The commands that users try on the wrong one of the two programs."""
+
 
 class LazyGroup(click.Group):
     """A command group that imports a command's module only when the command runs.
@@ -224,6 +255,9 @@ class LazyGroup(click.Group):
         if args[0] not in self._names and not ctx.resilient_parsing and not args[0].startswith("-"):
             from difflib import get_close_matches
 
+            for program, names in _MAIN_COMMANDS.items():
+                if args[0] in names:
+                    ctx.fail(f"No such command {args[0]!r}. Did you mean '{program} {args[0]}'?")
             known = [it for it in _SYNONYMS.get(args[0], ()) if it in self._names]
             for name in (*known, *get_close_matches(args[0], self._names, 1)):
                 ctx.fail(f"No such command {args[0]!r}. Did you mean {name!r}?")

@@ -10,6 +10,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import AgentBinding, Inventory, ManifestObject
 from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
@@ -34,6 +35,7 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
                 hint="add `promptTemplate: {}` to expand the prompt as a Go template",
                 severity=Severity.WARNING,
             )
+    yield from _find_unused_templates(inventory)
     for agent in inventory.agents.values():
         if isinstance(agent.template, str):
             yield from _check_dedicated(agent, [], config)
@@ -45,6 +47,29 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
                 "in a cluster, `localhost` points to the agent itself, not to this MCP server",
                 hint=f"commit the deployed server's URL; for local runs, override it with"
                 f" `kagent-apply run --mcp {server.name}=URL`",
+                severity=Severity.WARNING,
+            )
+
+
+def _find_unused_templates(inventory: Inventory) -> Iterator[Diagnostic]:
+    if inventory.broken:  # An invalid object may be the one that uses a template.
+        return
+    used = {
+        (agent.namespace, agent.template)
+        for agent in inventory.agents.values()
+        if isinstance(agent.template, str)
+    }
+    for parent in list_templates(inventory):
+        used.update(
+            (parent.namespace, tool.template) for tool in parent.tools if isinstance(tool, AgentBinding)
+        )
+    for key, template in inventory.templates.items():
+        if template.is_v1 and key not in used and not is_external(template.document):
+            yield template.document.diagnostic(
+                Reason.TEMPLATE_UNUSED,
+                ("metadata", "name"),
+                f"no Agent uses {template.title}, so it does not run",
+                hint="name it in an Agent's `template.ref` or in another template's `subAgent`, or delete it",
                 severity=Severity.WARNING,
             )
 

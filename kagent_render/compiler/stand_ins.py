@@ -131,7 +131,12 @@ def _create(kind: str, name: str, referrer: ManifestObject, inventory: Inventory
             data = {key: f"(key {key} of ConfigMap {name})" for key in _find_prompt_keys(inventory)}
             return ConfigMap(*empty, data, frozenset())
         case _:
-            return McpServer(*empty, "", McpProtocol.STREAMABLE_HTTP, (), None, None, None, None)
+            return create_unknown_server(document)
+
+
+def create_unknown_server(document: Document) -> McpServer:
+    """Return the stand-in for an MCP server, which has a name but no URL."""
+    return McpServer(document.ref, {}, document, "", McpProtocol.STREAMABLE_HTTP, (), None, None, None, None)
 
 
 def _find_prompt_keys(inventory: Inventory) -> set[str]:

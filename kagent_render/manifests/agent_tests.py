@@ -75,6 +75,8 @@ class Transcript(_Model):
     other_model: bool = Field(default=False, alias="otherModel")
     other_endpoint: bool = Field(default=False, alias="otherEndpoint")
     passed: bool
+    runs: str = ""
+    """With `--repeat`, how many runs passed, such as `4 of 5 runs passed`."""
     failures: list[str] = []
     turns: list[Any] = []
 

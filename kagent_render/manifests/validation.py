@@ -128,8 +128,33 @@ def _to_diagnostic(
     )
     if problem.reason is Reason.UNKNOWN_FIELD:
         sensitive = sensitive or contains_credential(str(relative[-1]), _value_at(spec, relative))
-    hint = _suggest_remote_server(document, problem.field) or problem.hint
+    hint = (
+        _suggest_remote_server(document, problem.field) or _suggest_intent(document, problem) or problem.hint
+    )
     return document.diagnostic(problem.reason, problem.field, problem.message, hint=hint, sensitive=sensitive)
+
+
+def _suggest_intent(document: Document, problem: FieldProblem) -> str | None:
+    """Return a hint for a field that shows what its author wanted, but that kagent expresses differently."""
+    field, value = problem.field, get_field(document.value, *problem.field)
+    # MCP clients such as editors configure a stdio server like this.
+    if document.ref.kind == "RemoteMCPServer" and field[1:] in (("command",), ("args",)):
+        option = f"--mcp {document.ref.name}=COMMAND"
+        return f"set only the deployed server's `url`; to start one locally, use `kagent-apply run {option}`"
+    # kagent 0.x takes a list of tools here.
+    if field[-2:] == ("mcp", "requireApproval") and isinstance(value, list):
+        return "bind the server twice: move these tools to a second `mcp` entry with `requireApproval: true`"
+    if "skills" in field:
+        skill = get_field(document.value, *field[: field.index("skills") + 2])
+        source = get_field(skill, "source")
+        has_origin = any(get_field(source, key) for key in ("git", "oci", "bucket"))
+        has_path = isinstance(source, str) or get_field(skill, "path") or get_field(source, "path")
+        is_local_url = str(get_field(source, "git", "url")).startswith((".", "/", "file:"))
+        if is_local_url or (has_path and not has_origin):
+            return (
+                "for a directory of this repository, remove this skill and run `kagent-render add-skill DIR`"
+            )
+    return None
 
 
 def _suggest_remote_server(document: Document, field: FieldPath) -> str | None:

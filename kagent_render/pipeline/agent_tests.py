@@ -183,6 +183,10 @@ class AgentTests:
                 for owner, group in ((field, spec.evaluators), ((), dataset.evaluators))
                 for number, it in enumerate(group)
             }
+            if not evaluators and spec.expected_output is None:
+                hint = "add `expected_output`, or `evaluators` such as `Contains: TEXT`"
+                self.errors.append(_invalid(document, field, f"the case `{spec.name}` checks nothing", hint))
+                continue
             content = [view, spec.model_dump(exclude={"metadata"}, exclude_defaults=True), dataset.evaluators]
             digest = text_digest(json.dumps(content, sort_keys=True)) if view else ""
             self.cases[path] = AgentCase(

@@ -34,6 +34,7 @@ class ToolServer:
         service: The name and namespace of the Kubernetes Service that the URL points to, if any.
         command: For display only: the command of the kmcp stdio server behind that Service, if any.
         is_used: Whether an AgentTemplate uses the server's tools.
+        tool_lists: The `tools` list of each binding of the server. An empty one selects all tools.
         pin_error: Why the server's file in `.kagent/tools/` cannot be read, if it is invalid.
     """
 
@@ -48,6 +49,11 @@ class ToolServer:
     is_used: bool = False
     pin: ToolPin | None = None
     pin_error: Diagnostic | None = None
+    tool_lists: tuple[tuple[str, ...], ...] = ()
+
+    def is_tool_used(self, name: str) -> bool:
+        """Return whether some agent gets the tool, if the server offers it."""
+        return any(name in names or not names for names in self.tool_lists)
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -57,16 +63,20 @@ def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
     """Yield the servers of a compiled project, sorted by namespace and name. The project may have errors."""
     inventory = preparation.inventory
     bound: dict[tuple[str, str], McpServer | None] = {}
+    tool_lists: dict[tuple[str, str], list[tuple[str, ...]]] = {}
     for template in list_templates(inventory):
         for tool in (it for it in template.tools if isinstance(it, McpBinding)):
             server = inventory.mcp_servers.get((tool.server_kind, template.namespace, tool.server_name))
-            bound[server.identity if server else (template.namespace, tool.server_name)] = server
+            key = server.identity if server else (template.namespace, tool.server_name)
+            bound[key] = server
+            tool_lists.setdefault(key, []).append(tool.tools)
     servers = {it.identity: it for it in inventory.mcp_servers.values()} | bound
     errors = {it.source.path: it for it in preparation.diagnostics if it.is_error and it.source}
     for key, server in sorted(servers.items()):
         yield replace(
             _describe(server, inventory) if server else ToolServer(*key),
             is_used=key in bound,
+            tool_lists=tuple(tool_lists.get(key, ())),
             pin=inventory.tool_pins.get(key),
             pin_error=errors.get(ToolPin(*key, {}).path),
         )

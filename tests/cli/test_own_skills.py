@@ -146,3 +146,18 @@ def test_failed_addition_changes_nothing(project: Path) -> None:
     for arguments in (["skills/other"], ["skills/triage"], ["skills"], ["skills/other", "nobody"]):
         assert run("add-skill", *arguments, cwd=project).status in (1, 2)
         assert git(project, "status", "--short") == ""
+
+
+@pytest.mark.parametrize(
+    ("field", "hint"),
+    [
+        ("skills: [{name: a, source: {path: skills/a}}]", "add-skill"),
+        ("skills: [{name: a, path: skills/a}]", "add-skill"),
+        ("skills: [{name: a, source: {git: {url: ., commit: main}}}]", "add-skill"),
+        ("tools: [{mcp: {server: {kind: RemoteMCPServer, name: a}, requireApproval: [b]}}]", "twice"),
+    ],
+)
+def test_hint_names_the_working_form(tmp_path: Path, field: str, hint: str) -> None:
+    run("init", cwd=tmp_path)
+    edit(tmp_path / "agents/assistant.yaml", "  systemPrompt:", f"  {field}\n  systemPrompt:")
+    assert hint in run("check", cwd=tmp_path).err

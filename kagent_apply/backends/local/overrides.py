@@ -89,7 +89,14 @@ class RunOverrides:
             if trusted and key:
                 result[name] = key
             elif name not in result:
-                _reject_if_required(member, variables.get("KAGENT_NAMESPACE"), name, host, trusted=trusted)
+                _reject_if_required(
+                    member,
+                    variables.get("KAGENT_NAMESPACE"),
+                    name,
+                    host,
+                    trusted=trusted,
+                    renamed=bool(self.model),
+                )
         return result
 
     def _override_servers(self, agent: dict[str, Any]) -> None:
@@ -148,13 +155,15 @@ def _uses_host(model: Mapping[str, Any], host: str) -> bool:
 
 
 def _reject_if_required(
-    member: PreparedMember, namespace: str | None, variable: str, host: str, *, trusted: bool
+    member: PreparedMember, namespace: str | None, variable: str, host: str, *, trusted: bool, renamed: bool
 ) -> None:
     hint = (
         f"set {variable}, pass the Secret with `--secrets`, or use a local model with `--base-url`"
         if trusted
         else f"pass the Secret with `--secrets`; {variable} is sent only to {host}, over verified TLS"
     )
+    if renamed:
+        hint += "; `--model` keeps the provider, so to use another one, change `provider` in the ModelConfig"
     for credential in member.credentials:
         if credential.env == variable and not credential.optional:
             secret = f"{namespace}/{credential.secret}" if namespace else credential.secret

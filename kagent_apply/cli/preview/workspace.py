@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from kagent_apply.backends.local.overrides import Endpoint
     from kagent_apply.backends.local.secrets import Secrets
     from kagent_render import Plan, ToolServer
+    from kagent_render.manifests.toolpins import PinnedTool
 
 
 @dataclass(slots=True)
@@ -135,6 +136,15 @@ class Workspace:
             self.plan.servers, key=lambda it: (it.is_used, pair.startswith(f"{it.namespace}/"))
         )
         return {server.name: server for server in nearest_last if server.name in names}
+
+    def pinned_tools(self, pair: str) -> dict[str, PinnedTool]:
+        """Return the pinned tools that an agent and its sub-agents can call, by name."""
+        servers, tools = self.servers(pair), dict[str, "PinnedTool"]()
+        for agent in self.configurations(pair):
+            for entry in _bindings(agent):
+                if "name" in entry and (pin := servers[entry["name"]].pin):
+                    tools.update(pin.select(entry.get("tools", ())).tools)
+        return tools
 
     def describe_tools(
         self, pair: str, endpoints: Mapping[str, Endpoint | None], secrets: Secrets

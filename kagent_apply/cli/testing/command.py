@@ -14,9 +14,10 @@ from xml.etree import ElementTree
 import click
 
 import kagent_render
+from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
 from kagent_apply.cli.names import choose_agent
+from kagent_apply.cli.preview.servers import check_names
 from kagent_apply.cli.preview.workspace import Workspace
-from kagent_apply.cli.run import model_options, open_project, secrets_option
 from kagent_apply.errors import ApplyError, ConfigError, RequestError
 from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
@@ -35,34 +36,43 @@ _MAX_ERRORS_IN_A_ROW: Final = 3
 @click.command(cls=Command)
 @click.argument("agents", nargs=-1, metavar="[AGENT]...")
 @path_option
+@click.option(
+    "-k", "--case", "names", multiple=True, metavar="TEXT", help="Run the cases whose name contains TEXT."
+)
 @click.option("--all", "run_all", is_flag=True, help="Also run cases that have an up-to-date passing result.")
 @click.option(
     "--repeat",
     type=click.IntRange(min=1),
     default=1,
     metavar="N",
-    help="Run each case N times. All must pass.",
+    help="Run each case N times.",
+)
+@click.option(
+    "--threshold",
+    type=click.FloatRange(0, 1, min_open=True),
+    default=1.0,
+    metavar="FRACTION",
+    help="Share of those runs that must pass. Default: 1.",
 )
 @click.option("--junit", type=click.Path(path_type=Path, dir_okay=False), help="Write a JUnit XML report.")
-@secrets_option
-@model_options
+@local_options
 @click.option("--schema", is_flag=True, help="Print the JSON Schema of test files, for an editor.")
 @color_option
 def command(
     agents: tuple[str, ...],
     path: Path,
+    names: tuple[str, ...],
     run_all: bool,
     repeat: int,
+    threshold: float,
     junit: Path | None,
-    secrets: Path | None,
-    model: str,
-    base_url: str,
+    local: LocalFlags,
     schema: bool,
     color: str,
 ) -> None:
     """Run the cases in .kagent/tests on the agents' real models, with mock tools.
 
-    A case runs only if its last result is out of date or was a failure. Transcripts are written to
+    By default, a case runs only if its last result is stale or a failure. Transcripts are written to
     .kagent/transcripts. API keys are read as in `run`. Exits with 1 if a case fails or is invalid, and with 2
     if one cannot run.
     """
@@ -83,35 +93,42 @@ def command(
         raise ConfigError(
             "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
         )
+    cases = _select_by_name(cases, names)
+    check_names(local.mcp, workspace.plan.servers)
+    local = local.with_defaults(project.path)
     _exit_on(workspace, () if all(it.digest for it in cases) else checked.diagnostics)
     workspace.print_diagnostics(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
     runners = {}
     for pair in dict.fromkeys(it.pair for it in cases):
-        if (local := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)) is None:
+        if (
+            previewed := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)
+        ) is None:
             _exit_on(workspace, workspace.plan.diagnostics)
             raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
-        workspace.report_warnings(local)
-        runners[pair] = AgentRunner(workspace, local, secrets, model, base_url)
+        workspace.report_warnings(previewed)
+        runners[pair] = AgentRunner(workspace, previewed, local)
     _exit_on(workspace, deduplicate(error for it in cases for error in runners[it.pair].validate(it)))
     if (config := checked.report.root.config) and config.locks_only:
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(it.replaces_model for it in runners.values()):
         click.echo(
-            "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date",
+            "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date;"
+            " to avoid that, pass `--model ''` or put the model in the ModelConfig",
             err=True,
         )
-    for file in () if agents else tests.orphans:
+    for file in () if agents or names else tests.orphans:
         tests.write(file, None)
         click.echo(printable(f"deleted {file}, whose test no longer exists"), err=True)
 
     if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # Unwind the stack, so that the state is deleted.
         signal.signal(signal.SIGTERM, lambda received, _frame: sys.exit(128 + received))
-    due = [it for it in cases if run_all or it.state != "passed" or runners[it.pair].replaces_model]
+    run_all = run_all or bool(names) or repeat > 1
+    due = [case for case in cases if run_all or case.state != "passed" or runners[case.pair].replaces_model]
     outcomes: list[Outcome] = []
     try:
-        _run_cases(due, runners, repeat, tests, outcomes, use_color(color, sys.stdout))
+        _run_cases(due, runners, repeat, threshold, tests, outcomes, use_color(color, sys.stdout))
     except RequestError as error:  # The agent did not start, which is not a failure of a case.
         raise ConfigError(str(error), error.hint) from None
     finally:
@@ -121,6 +138,20 @@ def command(
     verdicts = set(map(_verdict, outcomes))
     if verdicts - {"passed"}:
         raise click.exceptions.Exit(ExitCode.USAGE if "error" in verdicts else ExitCode.FINDINGS)
+
+
+def _select_by_name(cases: list[AgentCase], names: Sequence[str]) -> list[AgentCase]:
+    selected = {}
+    for name in names:
+        exact = [case for case in cases if case.spec.name == name]
+        matches = exact or [case for case in cases if name.lower() in case.spec.name.lower()]
+        if not matches:
+            known = ", ".join(f"`{case.spec.name}`" for case in cases)
+            raise ConfigError(
+                printable(f"no test case matches `{name}`"), printable(f"the cases are {known}")
+            )
+        selected |= {case.path: case for case in matches}
+    return list(selected.values()) if names else cases
 
 
 def _exit_on(workspace: Workspace, diagnostics: Sequence[Diagnostic]) -> None:
@@ -134,6 +165,7 @@ def _run_cases(
     cases: Sequence[AgentCase],
     runners: Mapping[str, AgentRunner],
     repeat: int,
+    threshold: float,
     tests: AgentTests,
     outcomes: list[Outcome],
     colored: bool,
@@ -157,7 +189,7 @@ def _run_cases(
         for pair in dict.fromkeys(it.pair for it in cases):
             errors = 0
             with runners[pair].start() as session:
-                for outcome in (Outcome(it) for it in cases if it.pair == pair):
+                for outcome in (Outcome(case, threshold) for case in cases if case.pair == pair):
                     try:
                         for _ in range(repeat):
                             runners[pair].run(session, outcome)

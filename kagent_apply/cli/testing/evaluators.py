@@ -4,13 +4,22 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from pydantic_evals import Dataset
-from pydantic_evals.evaluators import EvaluationReason, Evaluator, EvaluatorContext
+from pydantic_evals.evaluators import (
+    Contains,
+    Equals,
+    EqualsExpected,
+    EvaluationReason,
+    Evaluator,
+    EvaluatorContext,
+    LLMJudge,
+)
 from pydantic_evals.otel.span_tree import SpanNode, SpanTree
 
 from kagent_apply.cli.testing.records import Json, walk_calls
@@ -28,7 +37,7 @@ class Matches(AnyEvaluator):
     pattern: str
 
     def __post_init__(self) -> None:
-        self._regex = re.compile(self.pattern)
+        self._regex = re.compile(str(self.pattern))
 
     def evaluate(self, ctx: Context) -> EvaluationReason:
         """Search the reply."""
@@ -53,6 +62,35 @@ class JsonField(AnyEvaluator):
         except (ValueError, LookupError, TypeError):
             return EvaluationReason(False, f"the reply is not JSON with the field `{self.path}`")
         return EvaluationReason(found == self.value, f"`{self.path}` is {found!r}, not {self.value!r}")
+
+
+@dataclass
+class ExpectedOutput(AnyEvaluator):
+    """The reply must be this text, apart from surrounding whitespace, or the JSON form of any other value."""
+
+    value: Any
+
+    def evaluate(self, ctx: Context) -> EvaluationReason:
+        """Compare the reply."""
+        reply, expected = ctx.output, self.value
+        if isinstance(expected, str):
+            expected = expected.strip()
+        else:
+            with suppress(ValueError):
+                reply = json.loads(reply)
+        return EvaluationReason(reply == expected, f"the reply is not {expected!r}")
+
+
+@dataclass
+class Called(AnyEvaluator):
+    """Some agent must call this tool or sub-agent successfully, whatever else it calls."""
+
+    tool: str
+
+    def evaluate(self, ctx: Context) -> EvaluationReason:
+        """Look for a call."""
+        completed = [call["name"] for call in ctx.attributes["calls"] if call["status"] == "completed"]
+        return EvaluationReason(self.tool in completed, f"no call to `{self.tool}` succeeded")
 
 
 @dataclass
@@ -96,7 +134,7 @@ class MaxTokens(AnyEvaluator):
 
 
 _DATASET: Final = Dataset[CaseInputs, Any, Any]
-_OURS: Final = (Matches, JsonField, NotCalled, ApprovalRequested, MaxTokens)
+_OURS: Final = (Matches, JsonField, Called, NotCalled, ApprovalRequested, MaxTokens)
 _NAMES: Final = (
     *("Contains", "Equals", "EqualsExpected", "LLMJudge", "MaxDuration"),
     *("ToolCorrectness", "ArgumentCorrectness", "TrajectoryMatch", "MaxToolCalls"),
@@ -124,7 +162,27 @@ def load_evaluator(spec: object) -> AnyEvaluator:
         raise ValueError(f"the arguments of `{name}` are invalid", hint) from None
     if getattr(evaluator, "model_settings", None):  # Its headers could send the key to another server.
         raise ValueError("an evaluator cannot have its own model settings", "remove `model_settings`")
-    return evaluator
+    # The reply is text, but YAML reads the value of `Contains: 404` as a number.
+    if isinstance(evaluator, Contains):
+        if (
+            evaluator.value == ""
+            or not isinstance(evaluator.value, str | int | float)
+            or isinstance(evaluator.value, bool)
+        ):
+            raise ValueError("`Contains` needs one text", "quote the text, and use one evaluator for each")
+        evaluator.as_strings = True
+    return ExpectedOutput(evaluator.value) if isinstance(evaluator, Equals) else evaluator
+
+
+def load_evaluators(case: CaseSpec, specs: Iterable[object]) -> list[AnyEvaluator]:
+    """Build a valid case's evaluators, including one for its `expected_output`."""
+    evaluators = list(map(load_evaluator, specs))
+    if case.expected_output is None:
+        return evaluators
+    others = [evaluator for evaluator in evaluators if not isinstance(evaluator, EqualsExpected)]
+    # A judge that reads the expected output compares by meaning, which a literal comparison would defeat.
+    is_judged = any(isinstance(judge, LLMJudge) and judge.include_expected_output for judge in others)
+    return others if is_judged and others == evaluators else [*others, ExpectedOutput(case.expected_output)]
 
 
 async def evaluate(
@@ -134,10 +192,10 @@ async def evaluate(
     calls = list(walk_calls(turns))
     context: Context = EvaluatorContext(
         name=case.name,
-        inputs=case.inputs.messages,
+        inputs=json.dumps(list(map(_describe_for_judge, turns)), ensure_ascii=False),
         metadata=case.metadata,
         expected_output=case.expected_output,
-        output=turns[-1]["reply"],
+        output=turns[-1]["answer"],
         duration=seconds,
         _span_tree=SpanTree(nodes_by_id={it.node_key: it for it in _build_spans(calls)}),
         attributes={"calls": calls},
@@ -152,6 +210,12 @@ async def evaluate(
             if verdict.value != 1:
                 failures.append(f"{name}: {verdict.reason or 'not satisfied'}")
     return failures
+
+
+def _describe_for_judge(turn: Json) -> Json:
+    keys = "name", "arguments", "status", "result"
+    calls = [{key: call[key] for key in keys} for call in walk_calls([turn])]
+    return {"user": turn["message"], "calls": calls, "reply": turn["reply"]}
 
 
 def _build_spans(calls: Sequence[Json]) -> Iterator[SpanNode]:

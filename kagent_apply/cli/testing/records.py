@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,11 +17,14 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.manifests.agent_tests import Transcript, file_name
 from kagent_render.manifests.credentials import redact_secrets
 from kagent_render.manifests.paths import TEST_DIRECTORY
+from kagent_render.manifests.toolpins import PinnedTool
 from kagent_runtime.engine import redact
 
 Json = dict[str, Any]
 
 _MAX_RESULT_LENGTH: Final = 120
+_MAX_KEY_WORDS: Final = 4
+_NO_DATA: Final = {"error": "No data is available for this call."}
 
 
 def walk_calls(turns: Iterable[Json]) -> Iterator[Json]:
@@ -76,8 +80,13 @@ def format_transcript(transcript: Transcript) -> str:
     return f"# Written by `kagent-apply test`.\n{dump_yaml(content)}"
 
 
-def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str:
+def save_case(
+    project: Path, pair: str, name: str, turns: Sequence[Json], offered: Mapping[str, PinnedTool]
+) -> str:
     """Write a conversation as a new test file, and return its path in the project.
+
+    A real model varies its words, arguments and lookups, so the test checks only that the same tools are
+    called and that the reply has a key word. `offered` has the agent's pinned tools, by name.
 
     Raises:
         ConfigError: The conversation is empty, or the name is unusable or taken.
@@ -100,14 +109,32 @@ def save_case(project: Path, pair: str, name: str, turns: Sequence[Json]) -> str
     }
     inputs = {
         "messages": [it["message"] for it in turns],
-        "tools": _build_mocks(calls),
+        "tools": _build_mocks(calls, offered),
         "approvals": approvals,
     }
-    expected = {"expected_tools": [it["name"] for it in calls if it["status"] == "completed"]}
-    evaluators = [{"ToolCorrectness": expected}, *({"ApprovalRequested": it} for it in approvals)]
-    case = {"name": name, "inputs": {key: it for key, it in inputs.items() if it}, "evaluators": evaluators}
+    called = dict.fromkeys(call["name"] for call in calls if call["status"] == "completed")
+    evaluators: list[Json] = [{"Called": tool} for tool in called]
+    evaluators += ({"ApprovalRequested": tool} for tool in approvals)
+    evaluators.append({"Matches": _build_reply_pattern(turns[-1], calls)})
+    case = {
+        "name": name,
+        "inputs": {key: value for key, value in inputs.items() if value},
+        "evaluators": evaluators,
+    }
     tests.write(path, dump_yaml({"name": agent, "cases": [case]}))
     return path
+
+
+def _build_reply_pattern(turn: Json, calls: Sequence[Json]) -> str:
+    """Match any of a reply's longest words, preferring those that the agent learned from its tools."""
+
+    def list_words(text: str) -> set[str]:
+        return set(re.findall(r"\w[\w-]{3,}|\d+", text.lower()))
+
+    words = list_words(turn["answer"]) - list_words(turn["message"])
+    learned = words & list_words(" ".join(call["result"] or "" for call in calls if call["kind"] != "skill"))
+    longest = sorted(learned or words, key=lambda word: (-len(word), word))[:_MAX_KEY_WORDS]
+    return "(?i)" + ("|".join(longest) or re.escape(turn["answer"]) or "^$")
 
 
 def is_previewed_as(pair: str, previewed: str) -> bool:
@@ -116,7 +143,7 @@ def is_previewed_as(pair: str, previewed: str) -> bool:
     return previewed in (pair, f"{namespace}/local/{name}")
 
 
-def _build_mocks(calls: Sequence[Json]) -> Json:
+def _build_mocks(calls: Sequence[Json], offered: Mapping[str, PinnedTool]) -> Json:
     """Build a mock from each tool result. Add `when` conditions if a tool's calls had different arguments."""
     by_tool = defaultdict[str, list[Json]](list)
     for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
@@ -131,4 +158,8 @@ def _build_mocks(calls: Sequence[Json]) -> Json:
         if all(it["when"] == mocks[0]["when"] for it in mocks):
             for mock in mocks:
                 del mock["when"]
+    # Another lookup is harmless. A tool that changes something keeps failing the test if it has no mock.
+    for name, tool in offered.items():
+        if tool.access == "read-only" and all(mock.get("when") for mock in by_tool[name]):
+            by_tool[name].append(_NO_DATA)
     return dict(by_tool)

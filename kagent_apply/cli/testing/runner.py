@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import tempfile
 import time
@@ -14,32 +15,41 @@ from typing import TYPE_CHECKING, Any, Final
 from unittest.mock import patch
 
 from pydantic_ai.exceptions import AgentRunError
+from pydantic_ai.messages import ModelResponse
 from pydantic_ai.models import Model
+from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_evals.evaluators import LLMJudge
 
 from kagent_apply.backends.local.commands import inherit_variables, read_container
 from kagent_apply.backends.local.overrides import RunOverrides
 from kagent_apply.backends.local.secrets import Secrets, read_secrets
+from kagent_apply.cli.defaults import LocalFlags
+from kagent_apply.cli.preview.servers import list_tools, open_replacements
 from kagent_apply.cli.preview.session import Conversation, Session, open_session
 from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.cli.testing.evaluators import (
     AnyEvaluator,
     ApprovalRequested,
+    Called,
     NotCalled,
     evaluate,
     load_evaluator,
+    load_evaluators,
 )
 from kagent_apply.cli.testing.mocks import MockServers
 from kagent_apply.cli.testing.records import Json, remove_secrets, summarize_turn, walk_calls
 from kagent_apply.errors import ApplyError
 from kagent_apply.loop import run_on_loop
 from kagent_render.common.diagnostics.model import Diagnostic
-from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.agent_tests import CaseInputs, Transcript
+from kagent_render.manifests.toolpins import ToolPin
 from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.config import CONFIG_VARIABLE, parse_config
 from kagent_runtime.engine import TurnError
-from kagent_runtime.python.models import create_model
+from kagent_runtime.pins import find_invalid, find_undeclared
+from kagent_runtime.python.models import create_model, explain_error, is_temporary
+from kagent_runtime.python.requests import RETRY_DELAYS
 
 if TYPE_CHECKING:
     from kagent_render import AgentCase
@@ -62,6 +72,8 @@ class Outcome:
     """The runs of one test case. If the case neither passed nor failed, `error` says why."""
 
     case: AgentCase
+    threshold: float
+    """The fraction of the runs that must pass."""
     runs: list[Transcript] = field(default_factory=list)
     error: str = ""
     seconds: float = 0
@@ -70,20 +82,28 @@ class Outcome:
 
     @property
     def transcript(self) -> Transcript:
-        """The transcript of the first run that failed, or else of the first run."""
-        return next((it for it in self.runs if not it.passed), self.runs[0])
+        """The transcript of the first run that agrees with the verdict of all runs."""
+        passes, total = sum(run.passed for run in self.runs), len(self.runs)
+        has_passed = passes / total >= self.threshold
+        example = next(run for run in self.runs if run.passed == has_passed)
+        return example.model_copy(update={"runs": f"{passes} of {total} runs passed" if total > 1 else ""})
 
 
 class AgentRunner:
-    """Runs the test cases of the agent named `pair`. `model` and `base_url` may replace its models."""
+    """Runs the test cases of the agent named `pair`."""
 
-    def __init__(
-        self, workspace: Workspace, pair: str, secrets: Path | None, model: str, base_url: str
-    ) -> None:
+    def __init__(self, workspace: Workspace, pair: str, local: LocalFlags) -> None:
         self._revision, self._servers = workspace.revision(pair), workspace.servers(pair)
-        self._pair, self._secrets_file, self._model, self._base_url = pair, secrets, model, base_url
-        self._secrets = read_secrets(secrets) if secrets else Secrets()
-        self._mocks = MockServers({name: it.pin for name, it in self._servers.items() if it.pin})
+        self._pair, self._secrets_file = pair, local.secrets
+        self._model, self._base_url = local.model or "", local.base_url or ""
+        self._secrets = read_secrets(local.secrets) if local.secrets else Secrets()
+        pins = {name: server.pin for name, server in self._servers.items() if server.pin}
+        # No real tool runs in a test, so `--mcp` only supplies the definitions of a server that has no pin.
+        with open_replacements(local.select_servers(self._servers.keys() - pins.keys())) as endpoints:
+            for name, endpoint in endpoints.items():
+                tools = list_tools(self._servers[name], endpoint, self._secrets) if endpoint else {}
+                pins[name] = ToolPin(self._servers[name].namespace, name, tools)
+        self._mocks = MockServers(pins)
         self._agents = list(workspace.configurations(pair))
         self._models = sorted({it["model"]["model"] for it in self._agents})
 
@@ -109,13 +129,32 @@ class AgentRunner:
             except ValueError as error:
                 yield case.error(place, *error.args)
             else:
-                if isinstance(evaluator, NotCalled | ApprovalRequested):  # A typo would always pass.
+                if isinstance(evaluator, Called | NotCalled | ApprovalRequested):  # A typo would always pass.
                     uses.append((place, str(evaluator.tool), callable_names))
         for place, name, known in uses:
             if name not in known and len(self._servers) == len(self._mocks.pins):
                 near = suggest(name, known)
                 hint = f"did you mean `{near}`?" if near else "use a tool name from `.kagent/tools/`"
                 yield case.error(place, f"the agent's MCP servers have no tool `{name}`", hint)
+        for key in inputs.tools:
+            yield from self._check_conditions(case, key)
+
+    def _check_conditions(self, case: AgentCase, key: str) -> Iterator[Diagnostic]:
+        """Report a mock's `when` that no call can match, because the next mock would silently answer."""
+        server, _, tool = key.rpartition("/")
+        pins = [pin for name, pin in self._mocks.pins.items() if server in ("", name) and tool in pin.tools]
+        schemas = [pin.tools[tool].definition["inputSchema"] for pin in pins]
+        for index, mock in enumerate(case.spec.inputs.tools[key] if schemas else ()):
+            for name, value in mock.when.items():
+                place, call = (*case.field, "inputs", "tools", key, index, "when", name), {name: value}
+                if all(any(find_undeclared(call, schema)) for schema in schemas):
+                    known = sorted(schemas[0].get("properties") or ())
+                    hint = f"use {format_choices(known)}" if known else "remove `when`"
+                    yield case.error(place, f"`{name}` does not match the arguments of `{tool}`", hint)
+                elif all(problems := [find_invalid(call, schema) for schema in schemas]):
+                    yield case.error(
+                        place, f"`{tool}` rejects this value: {problems[0][0]}", "correct the value"
+                    )
 
     def _list_sub_agents(self) -> Iterator[str]:
         for agent in self._agents:
@@ -149,7 +188,7 @@ class AgentRunner:
         outcome.input_tokens += sent
         outcome.output_tokens += total - sent
         _require_verdict(turns)
-        evaluators = [self._attach_judge(load_evaluator(it)) for it in case.evaluators.values()]
+        evaluators = list(map(self._attach_judge, load_evaluators(case.spec, case.evaluators.values())))
         expected = {
             *case.spec.inputs.approvals,
             *(it.tool for it in evaluators if isinstance(it, ApprovalRequested)),
@@ -164,7 +203,13 @@ class AgentRunner:
         else:
             try:
                 failures += run_on_loop(evaluate(case.spec, evaluators, turns, seconds, total))
-            except (AgentRunError, TypeError, ValueError) as error:  # Its text could quote a rejected key.
+            except TurnError as error:
+                message = remove_secrets(f"the judge failed: {error.message}", self._secrets)
+                raise NoVerdictError(f"{message} ({error.failure.reason})", error.hint) from None
+            except AgentRunError:
+                hint = "give `LLMJudge` a `model` that can call tools, or use another evaluator"
+                raise NoVerdictError("the judge did not give a verdict", hint) from None
+            except (TypeError, ValueError) as error:  # Its text could quote a rejected key.
                 hint = "check the judge's model and the arguments of the evaluators"
                 raise NoVerdictError(f"an evaluator failed with {type(error).__name__}", hint) from None
         transcript = Transcript(
@@ -200,7 +245,9 @@ class AgentRunner:
         if not isinstance(evaluator, LLMJudge):
             return evaluator
         try:
-            return replace(evaluator, model=self._create_judge(str(evaluator.model or "")))
+            return replace(
+                evaluator, model=self._create_judge(str(evaluator.model or "")), include_input=True
+            )
         except TurnError as error:
             raise NoVerdictError(error.message, error.hint) from None
 
@@ -220,7 +267,22 @@ class AgentRunner:
             it: key for it, key in variables.items() if it.endswith("_API_KEY") or it.startswith(_AWS_KEYS)
         }
         with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
-            return create_model(config, stream=False)
+            return _RetryingModel(create_model(config, stream=False))
+
+
+class _RetryingModel(WrapperModel):
+    """Gives a judge the same retries and error messages as an agent."""
+
+    async def request(self, *arguments: Any, **options: Any) -> ModelResponse:
+        delays = iter(RETRY_DELAYS)
+        while True:
+            try:
+                return await self.wrapped.request(*arguments, **options)
+            except Exception as error:
+                explained = explain_error(error, self.wrapped)
+                if not is_temporary(error, explained) or (delay := next(delays, None)) is None:
+                    raise explained from None
+                await asyncio.sleep(min(getattr(error, "retry_after", None) or delay, 60))
 
 
 def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:

@@ -53,6 +53,7 @@ class Reason(StrEnum):
     OVERLAY_UNSUPPORTED = "OverlayUnsupported"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
+    TEMPLATE_UNUSED = "TemplateUnused"
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
     SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"
     TOOL_PIN_INVALID = "ToolPinInvalid"

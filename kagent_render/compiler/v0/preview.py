@@ -10,9 +10,12 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Object
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.stand_ins import create_unknown_server
 from kagent_render.compiler.v0.agents import Member, Use, V0Agent, decode_as
 from kagent_render.manifests import v0
+from kagent_render.manifests.external import STAND_IN_PATH
 from kagent_render.manifests.hub import (
+    KAGENT_V1,
     AgentBinding,
     AgentTemplate,
     Harness,
@@ -109,8 +112,10 @@ class _Builder:
         spec = spec and {**spec, "headersFrom": v0.merge_headers(spec, use.tool)}
         server = spec and _decode(use, "RemoteMCPServer", name, spec)
         if not isinstance(server, McpServer):
-            self.warn(use.referrer, use.field, f"the tools of {use.kind} `{use.name}`, whose URL is unknown")
-            return
+            # kagent's chart may provide the server. It has no URL here, but `--mcp` can supply one.
+            metadata = {"namespace": use.referrer.ref.namespace, "name": name}
+            value = {"apiVersion": KAGENT_V1, "kind": "RemoteMCPServer", "metadata": metadata}
+            server = create_unknown_server(Document(STAND_IN_PATH, value, use.referrer.locator))
         self.mcp_servers["RemoteMCPServer", server.namespace, name] = replace(
             server, copy_of=(use.name.rpartition("/")[0] or server.namespace, use.name.rpartition("/")[2])
         )

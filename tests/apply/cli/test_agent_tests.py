@@ -45,7 +45,11 @@ def write_cases(root: Path, *cases: dict[str, Any], agent: str = "assistant") ->
 
 
 def case(name: str, *evaluators: object, **inputs: object) -> dict[str, Any]:
-    return {"name": name, "inputs": {"messages": [name], **inputs}, "evaluators": list(evaluators)}
+    return {
+        "name": name,
+        "inputs": {"messages": [name], **inputs},
+        "evaluators": list(evaluators or [{"Matches": "."}]),
+    }
 
 
 def record(root: Path, reply: str = "Fine.", *, passed: bool = True) -> None:
@@ -143,8 +147,8 @@ def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None
         ]
 
         write_cases(project, passing, case("delete", *checks, approvals={"pods_delete": "approve"}))
-        done = call("test", "--base-url", model.url, "--repeat", "2")
-    assert (done.status, "0 of 2 runs passed" in done.out, "1 already current" in done.out) == (1, True, True)
+        done = call("test", "--base-url", model.url)
+    assert (done.status, "1 failed" in done.out, "1 already current" in done.out) == (1, True, True)
     assert (project / TRANSCRIPTS / "delete.yaml").read_text() == first
     assert not (project / TRANSCRIPTS / "outage.yaml").exists()
     assert [it["reason"] for it in run("check", "-o", "json", cwd=project).json["diagnostics"]] == [
@@ -166,7 +170,7 @@ def test_saved_chat_passes_but_another_model_is_not_current(project: Path) -> No
     (saved,) = kagent_render.Project.open(project).check().tests.cases.values()
     assert (saved.state, saved.spec.evaluators) == (
         "other model",
-        [{"ToolCorrectness": {"expected_tools": ["writer"]}}],
+        [{"Called": "writer"}, {"Matches": "(?i)well"}],
     )
     assert "model: other" in saved.text
 
@@ -175,11 +179,15 @@ def test_saved_chat_passes_but_another_model_is_not_current(project: Path) -> No
     ("old", "new", "line"),
     [
         ("agent-team/assistant", "agent-team/asistant", 1),
-        ("Contains", "Contain", 13),
+        ("Contains", "Contain", 15),
         ("pods_list:", "pod_list:", 7),
-        ("NotCalled: pods_delete", "NotCalled: pod_delete", 14),
-        ("Contains: memory", "Matches: (", 13),
-        ("approve}", "maybe}", 11),
+        ("NotCalled: pods_delete", "NotCalled: pod_delete", 16),
+        ("Contains: memory", "Matches: (", 15),
+        ("approve}", "maybe}", 13),
+        ("{name: web-1}", "{nmae: web-1}", 11),
+        ("{name: web-1}", "{name: 1}", 11),
+        ("Contains: memory", "Contains: [a, b]", 15),
+        ("  evaluators:", "  metadata:", 3),
         ("cases:", "cases: ]", 2),
     ],
 )
@@ -323,3 +331,29 @@ def test_saved_test_and_transcript_hold_no_secret(project: Path, tmp_path: Path)
     texts = [path.read_text() for path in project.glob(".kagent/**/a.yaml")]
     assert len(texts) == 2
     assert not re.search(f"{TOKEN}|sesame", "".join(texts))
+
+
+@pytest.mark.process
+def test_expected_output_threshold_and_judge(project: Path) -> None:
+    replies, outages = iter(["500", "404"]), [Raw(503)]
+
+    def answer(request: ModelRequest) -> Reply:
+        if "Rubric" in request.prompt:
+            return outages.pop() if outages else script(request)
+        if request.prompt == "flaky":
+            return next(replies)
+        return "Hello" if request.results else ["Let me look.", Call("pods_list")]
+
+    judged = case("judged", {"Equals": "Hello"}, {"LLMJudge": "Kind"}, tools={"pods_list": "web-7"})
+    write_cases(
+        project,
+        case("flaky", {"Contains": 404}) | {"expected_output": 404},
+        judged | {"expected_output": "Bye"},
+    )
+    assert call("test", "-k", "nothing").status == 2
+    with scripted_model(answer) as model:
+        done = call("test", "--base-url", model.url, "-k", "fla", "--repeat", "2", "--threshold", "0.5")
+        assert (done.status, "1 of 2 runs passed" in done.out, "judged" in done.out) == (0, True, False)
+        done = call("test", "--base-url", model.url)
+    assert re.findall(r"(?m)^    (\w+):", done.out) == ["LLMJudge", "ExpectedOutput"], done.out
+    assert all(text in model.requests[-1].prompt for text in ("judged", "pods_list", "web-7"))

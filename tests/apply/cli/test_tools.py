@@ -8,6 +8,7 @@ import re
 import shlex
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ import yaml
 from kagent_apply.cli.conformance.mcp_server import serving_mcp
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
 from kagent_apply.cli.preview.session import Conversation
-from kagent_runtime.pins import find_undeclared
+from kagent_runtime.pins import describe_drift, find_invalid, find_undeclared
 from kagent_runtime.protocol import DRIFT_KEY, TRANSCRIPT_EXTENSION
 from tests.apply.backends.local.processes import is_alive, until
 from tests.apply.cli.calling import call
@@ -29,7 +30,7 @@ from tests.docs.reason_examples import apply_diff
 from tests.npm import npm_install
 from tests.running import run
 from tests.sources.git_repositories import git
-from tests.support import REPOSITORY, skip_or_fail
+from tests.support import REPOSITORY, find_program, skip_or_fail
 
 pytestmark = pytest.mark.process
 
@@ -46,6 +47,7 @@ def empty(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "kubeconfig").write_text(json.dumps(_KUBECONFIG))
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     (tmp_path / "project").mkdir()
     monkeypatch.chdir(tmp_path / "project")
     return tmp_path / "project"
@@ -112,12 +114,30 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
             Call("writer", {"task": "Report."}),
             "Done.",
         ]
+        if request.prompt.startswith("Why") and request.results:
+            return request.results[0]  # Only the edited skill mentions memory.
         return steps[len(request.results)]
 
     (tmp_path / "kubernetes-mcp-server").symlink_to(_kubernetes_server("new"))
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    output = ""
-    for block in code_blocks(read_page("docs/guides/developing.md")):
+    first, second = read_page("docs/guides/developing.md").split("## Change it in a pull request")
+    output = _follow_tutorial(first, empty, script)["kagent-apply transcript assistant"]
+    for expected in ("Read the events first", '{"name": "web"}', "approved by local", "│ < All is well."):
+        assert expected in output
+    for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
+        example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
+        assert len({re.sub(r'"?\w{40,}"?', "", it.read_text()) for it in (path, example)}) == 1, example
+
+    outputs = _follow_tutorial(second, empty, script)
+    assert all(text in outputs["kagent-render diff main"] for text in ("Never delete", "Name the cause"))
+    assert "warning" not in outputs["kagent-render check ../ci"]
+    assert "1 passed" in outputs["kagent-apply test --all --path ../ci"]
+
+
+def _follow_tutorial(text: str, empty: Path, script: Callable[[ModelRequest], Reply]) -> dict[str, str]:
+    """Write the files and run the commands of a page. Return each command's output."""
+    outputs = {}
+    for block in code_blocks(text):
         if block.language != "console":
             (path := empty / block.path).parent.mkdir(parents=True, exist_ok=True)
             path.write_text(apply_diff(path, block.text) if block.language == "diff" else block.text)
@@ -137,16 +157,14 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
                     assert "pods_delete (cluster, destructive, needs approval, pinned)" in output
                     assert "writer: no tools" in output
                 case ["kagent-apply", *arguments]:
-                    result = call(*arguments)
+                    with scripted_model(script) as model:
+                        result = call(*arguments, *(["--base-url", model.url] if "test" in arguments else []))
                     status, output = result.status, result.out + result.err
                 case _:
                     status, output = run_command(line, empty)
             assert (status, matches_output(shown, output)) == (0, True), f"{line}\n{output}"
-    for expected in ("Read the events first", '{"name": "web"}', "approved by local", "│ < All is well."):
-        assert expected in output
-    for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
-        example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
-        assert len({re.sub(r'"?\w{40,}"?', "", it.read_text()) for it in (path, example)}) == 1, example
+            outputs[line] = output
+    return outputs
 
 
 def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path) -> None:
@@ -277,3 +295,80 @@ def test_pin_refuses_a_symbolic_link(project: Path, tmp_path: Path, link: str) -
     (project / link).symlink_to((project / link).rename(tmp_path / "elsewhere"))
     done = call("tools", "pin", "--mcp", f"cluster={COMMAND}")
     assert (done.status, "symbolic link" in done.err, (project / PIN).read_text()) == (2, True, before)
+
+
+def test_types_and_enums_are_enforced_and_their_order_is_not_drift() -> None:
+    properties = {
+        "broken": {"$ref": "http://127.0.0.1:1/schema"},
+        "verb": {"$ref": "#/$defs/verb"},
+        "ports": {"items": {"oneOf": [{"type": "integer", "minimum": 9}, {"type": "integer"}]}},
+        "note": {"type": "string", "nullable": True},
+    }
+    schema = {"properties": properties, "$defs": {"verb": {"enum": ["get", "list"]}}}
+    assert find_invalid({"broken": 1, "verb": "get", "ports": [10], "note": None}, schema) == []
+    problems = find_invalid({"broken": 1, "verb": "delete", "ports": [1, "2"]}, schema)
+    assert [problem.partition(":")[0] for problem in problems] == ["$.verb", "$.ports[1]"]
+    for verbs, drift in ((["list", "get"], ""), (["get", "delete"], "changed: a")):
+        offered = schema | {"$defs": {"verb": {"enum": verbs}}}
+        assert describe_drift({"a": schema}, {"a": offered}, report_new=True) == drift
+
+
+def test_saved_server_of_the_chart_drifts_only_in_tools_in_use(empty: Path, tmp_path: Path) -> None:
+    server = "{kind: RemoteMCPServer, apiGroup: kagent.dev, name: kagent-tool-server, toolNames: [pid]}"
+    (empty / "agent.yaml").write_text(
+        "apiVersion: kagent.dev/v1alpha2\nkind: Agent\nmetadata: {namespace: kagent, name: clerk}\n"
+        f"spec: {{declarative: {{systemMessage: Hi, tools: [{{type: McpServer, mcpServer: {server}}}]}}}}"
+    )
+    run("init", cwd=empty)
+    assert call("defaults", "--mcp", "typo=none").status == 2
+    assert call("defaults", "--mcp-env", "API_KEY=hunter2").status == 2
+    assert call("defaults", "--mcp", f"kagent-tool-server={COMMAND}").status == 0
+    assert (call("tools", "pin", "--no-defaults").status, call("tools", "pin").status) == (2, 0)
+    with scripted_model(lambda request: request.results[0] if request.results else Call("pid")) as model:
+        assert call("run", "--base-url", model.url, "-m", "Go.").out.strip().isdigit()
+    for tool, status in (("variables", 0), ("pid", 1)):
+        pin = empty / ".kagent/tools/kagent/kagent-tool-server.yaml"
+        edit(pin, f"name: {tool}\n", f"name: {tool}\n    annotations: {{title: Old}}\n")
+        assert call("tools", "check").status == status
+    assert "No options" in call("defaults", "--clear").out
+    (tmp_path / "config/kagent-apply/projects.json").write_text("[")
+    assert "DEFAULTS_INVALID" in call("tools", "check").err
+
+
+@pytest.mark.server
+def test_client_example_needs_only_its_extra(project: Path, tmp_path: Path) -> None:
+    uv, python = find_program("uv"), tmp_path / "venv/bin/python"
+    subprocess.run([uv, "venv", "-q", "--python", sys.executable, tmp_path / "venv"], check=True)
+    install = [uv, "pip", "install", "-q", "--python", str(python), "-c", "requirements.lock", ".[client]"]
+    if subprocess.run([*install, "--reinstall-package", "kagent-gitops"], cwd=REPOSITORY).returncode:
+        skip_or_fail("the `client` extra could not be installed")
+    (packages,) = tmp_path.glob("venv/lib/*/site-packages")
+    assert not any((packages / name).exists() for name in ("pydantic_ai", "sqlalchemy", "mcp"))
+    assert len(list(packages.glob("kagent_apply/**/*.proto"))) == 4
+
+    (project / PIN).unlink()
+    edit(project / "agents/assistant.yaml", "name: cluster}", "name: cluster}, requireApproval: true")
+    assert run("render", cwd=project).status == 0
+    git(project, "add", "-A")
+    git(project, "commit", "-qm", "Ask first")
+    (example,) = code_blocks(read_page("docs/guides/conversations.md"), "python")
+    log = tmp_path / "log"
+    with (
+        scripted_model(
+            lambda request: f"Got {request.results[0]}." if request.results else Call("pid")
+        ) as model,
+        log.open("w") as stderr,
+    ):
+        call("defaults", "--base-url", model.url)
+        command = [*_RUN[:-1], "serve", "--listen", "127.0.0.1:0", "--mcp", f"cluster={COMMAND}"]
+        with subprocess.Popen(command, stderr=stderr) as server:
+            try:
+                until(lambda: "ready on" in log.read_text() or server.poll() is not None, 180)
+                (address,) = re.findall(r"ready on ([\d.:]+)", log.read_text())
+                code = example.text.replace("localhost:8084", address)
+                done = subprocess.run(
+                    [python, "-Ic", code], input="y\n", capture_output=True, text=True, timeout=180
+                )
+            finally:
+                server.terminate()
+    assert re.fullmatch(r"Run pid \{\}\? Got \d+\.", done.stdout), done.stdout + done.stderr
