@@ -271,7 +271,7 @@ class Actor:
         self.card = card
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
-        self._was_restored = False
+        self._restored_conversation: str | None = None
 
     async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
@@ -326,7 +326,7 @@ class Actor:
                     write_durably(lost_session_marker(self.directory, server), b"")
             write_durably(self._path(task_id), b"".join(map(_encode, events)))
             write_durably(self.directory / _LAST_TASK, task_id.encode())
-            self._was_restored = True
+            self._restored_conversation = events[0].task.context_id
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
         """Return the event log of a current or past task, or None if this actor has no record of the task.
@@ -368,9 +368,10 @@ class Actor:
         random.seed()
         ssl.RAND_add(os.urandom(32), 32)
         self._run = _Run(self, log, message, token, decisions)
-        if self._was_restored:
-            self._was_restored = False
+        # Turns of another conversation were not lost. This one branched from it, as `/retry` does.
+        if self._restored_conversation == self._run.turn.conversation:
             self._run.turn.notify(_RESTORED)
+        self._restored_conversation = None
         return self._run.turn
 
     def _is_ahead_of(self, previous: str | None) -> bool:

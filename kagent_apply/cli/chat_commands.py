@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import AGENT_INSTANCE_STATE_SUSPENDED
 from kagent_apply.cli.names import resolve_checkpoint, resolve_instance
 from kagent_apply.cli.output import Screen, format_checkpoints, format_instances
 from kagent_apply.client import Client
@@ -21,7 +22,16 @@ from kagent_render.common.diagnostics.wording import suggest
 if TYPE_CHECKING:
     from kagent_apply.cli.run import Development
 
+_HELP: Final = """\
+/new             start a new conversation
+/retry           ask the last question again
+/exit            leave, as Ctrl-D does"""
+_DEVELOPMENT_HELP: Final = """\
+/reload          apply your edits, as /new and /retry also do
+/tools           list the tools, skills and sub-agents
+/save-test NAME  save the conversation as a test"""
 _USAGE: Final = {
+    "/new": "/new",
     "/reload": "/reload",
     "/retry": "/retry",
     "/tools": "/tools",
@@ -63,8 +73,11 @@ class ChatCommands:
         target = instance_id
         match words := line.split():
             case ["/help"]:
-                _note(f"Commands: {', '.join(_USAGE.values())}")
-                _note("To leave, type /exit or press Ctrl-D.")
+                click.echo(f"{_HELP}\n{_DEVELOPMENT_HELP}" if self.development else _HELP, err=True)
+                _note("To branch the conversation: /checkpoint, /fork [CHECKPOINT], /list, /switch ID")
+            case ["/new"]:
+                target = self._start_again(instance_id)
+                _note(f"Started a new conversation in instance {target}.")
             case ["/reload"]:
                 changed = self._require_development("/reload").reload(instance_id)
                 _note(
@@ -73,8 +86,8 @@ class ChatCommands:
                     else "Nothing has changed."
                 )
             case ["/tools"]:
-                for text in self._require_development("/tools").describe_tools(instance_id):
-                    _note(text)
+                lines = self._require_development("/tools").describe_tools(instance_id)
+                click.echo("\n".join(map(printable, lines)), err=True)
             case ["/save-test", *title] if title:
                 path = self._require_development("/save-test").save_test(instance_id, " ".join(title))
                 _note(
@@ -93,7 +106,7 @@ class ChatCommands:
             case ["/fork", name]:
                 target = self._fork(self._resolve(resolve_checkpoint, name)[1])
             case ["/switch", name]:
-                target = self.client.get(*self._resolve(resolve_instance, name)).id
+                target = self._reopen(name)
                 _note(f"Switched to instance {target}.")
             case _:
                 raise _usage_error(words[0])
@@ -105,6 +118,20 @@ class ChatCommands:
         if self.development is None:
             raise ConfigError(f"`{command}` is not available in this chat", "use it in `kagent-apply run`")
         return self.development
+
+    def _start_again(self, instance_id: str) -> str:
+        if self.development:
+            return self.development.restart(instance_id)
+        old = self.client.get(self.namespace, instance_id)
+        return self.client.create(
+            self.namespace, harness=old.harness.name, template=old.agent_template.name
+        ).id
+
+    def _reopen(self, name: str) -> str:
+        instance = self.client.get(*self._resolve(resolve_instance, name))
+        if self.development and instance.state == AGENT_INSTANCE_STATE_SUSPENDED:  # By `/new` or `/retry`.
+            self.client.resume(instance.namespace, instance.id)
+        return instance.id
 
     def _fork(self, checkpoint_id: str) -> str:
         fork = self.client.fork(self.namespace, checkpoint_id)

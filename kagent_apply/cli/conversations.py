@@ -84,6 +84,7 @@ def chat(context: ClientContext, instance_id: str) -> None:
       /checkpoint         save the conversation
       /fork [CHECKPOINT]  continue in a fork of a checkpoint
       /switch ID          continue in another instance
+      /new                start a new conversation
       /retry              send the last message again
       /list               show your instances and checkpoints
     """  # noqa: D301

@@ -174,6 +174,11 @@ class Development:
         self.session.update(instance_id, revision)
         return before != revision.revision
 
+    def restart(self, instance_id: str, before_task: str = "") -> str:
+        """Start the edited agent with the turns before a task, or with none. Return the new instance's ID."""
+        self._compile()
+        return self.session.restart(instance_id, self.workspace.revision(self.pair), before_task)
+
     def describe_tools(self, instance_id: str) -> Iterator[str]:
         """Yield lines that list the agent's tools, skills and sub-agents."""
         from kagent_apply.backends.local.secrets import Secrets, read_secrets

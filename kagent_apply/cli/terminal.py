@@ -90,7 +90,11 @@ class Terminal:
                 continue
             try:
                 if text.strip() == "/retry" or not is_command(text):
-                    if self.development and self.development.has_new_edits(self.instance_id):
+                    if (
+                        not is_command(text)
+                        and self.development
+                        and self.development.has_new_edits(self.instance_id)
+                    ):
                         click.echo(
                             "note: the agent's files have changed; type /reload to apply them", err=True
                         )
@@ -98,7 +102,7 @@ class Terminal:
                     succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
                 elif not self._run_command(commands, text) and not interactive:
                     return False
-            except RequestError as error:
+            except (ApplyError, RenderError) as error:
                 print_error(error.message, error.hint)
                 succeeded = False
             except KeyboardInterrupt:
@@ -111,23 +115,30 @@ class Terminal:
     def _run_command(self, commands: ChatCommands, line: str) -> bool:
         """Run a command such as `/fork`, and return whether it succeeded."""
         try:
-            target = commands.run(line, self.instance_id)
-            if target != self.instance_id:
-                self.instance_id = target
-                if self.on_switch:
-                    self.on_switch(target)
+            self._switch_to(commands.run(line, self.instance_id))
         except (ApplyError, RenderError) as error:
             print_error(error.message, error.hint)
             return False
         return True
 
+    def _switch_to(self, instance_id: str) -> None:
+        if instance_id != self.instance_id:
+            self.instance_id = instance_id
+            if self.on_switch:
+                self.on_switch(instance_id)
+
     def _retry(self) -> a2a_pb2.Task:
-        """Send the message of the latest task again. If that task is still waiting, cancel it first."""
+        """Send the message of the latest task again. In `run`, the agent first forgets that task."""
         task = self._latest_task()
         if not task.history:
             raise RequestError("there is no message to send again", "type a message first")
         if task.status.state in WAITING_STATES:
             self._cancel(task.id)
+        if self.development:
+            self._switch_to(self.development.restart(self.instance_id, task.id))
+            click.echo(f"Replacing the last turn, in instance {self.instance_id[-8:]}.", err=True)
+        else:
+            click.echo("note: on a server, the agent still sees its last answer; /new starts again", err=True)
         return self._ask_user(
             self._stream("\n".join(part.text for part in task.history[0].parts), a2a_pb2.Task())
         )

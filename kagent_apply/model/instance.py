@@ -229,7 +229,7 @@ class Instance:
     """A stored agent instance, updated by compare-and-swap on `version`.
 
     `revision` is the digest of the agent version that the instance runs. Timestamps are in UTC. If the
-    instance is a fork, `forked_from` is the ID of its checkpoint.
+    instance is a fork, `forked_from` is the ID of its checkpoint, or of the instance that `/retry` left.
     """
 
     id: str

@@ -15,6 +15,7 @@ from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
+from kagent_apply.store.history import inherit_before
 from kagent_render.common.net import Deadline
 
 _UPDATE_SECONDS: Final = 120.0
@@ -87,6 +88,11 @@ class RunningServer:
     def update(self, creator: str, name: InstanceName) -> None:
         """Move an instance to its agent's current revision. Raise OperationError if that is refused."""
         self._components.dependencies.operations.update(creator, name, _UPDATE_SECONDS)
+
+    def copy_history(self, instance_id: str, source_id: str, before_task: str) -> None:
+        """Give an unused instance another's turns before a task. Its actors catch up on the next turn."""
+        database = self._components.dependencies.store.database
+        database.write(lambda connection: inherit_before(connection, instance_id, source_id, before_task))
 
     def drain(self) -> bool:
         """Stop accepting requests, and wait up to `Settings.drain` seconds for running ones.

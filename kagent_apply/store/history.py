@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import Connection, bindparam, delete, func, insert, literal, select, union_all
+from sqlalchemy import Connection, bindparam, delete, func, insert, literal, select, union_all, update
 
 from kagent_apply.model.instance import State
 from kagent_apply.store.schema import COUNT, HISTORY_REFERENCE, INSTANCE, TASK, PlainText
@@ -51,6 +51,16 @@ def inherit(connection: Connection, owner: str, source: str) -> None:
         .group_by(TASK.c.instance)
     )
     connection.execute(insert(HISTORY_REFERENCE).from_select(list(_REFERENCE), union_all(inherited, own)))
+
+
+def inherit_before(connection: Connection, instance: str, source: str, task_id: str) -> None:
+    """Make a new instance a fork of the instance `source`, as it was before one of its tasks."""
+    inherit(connection, instance, source)
+    find_task = select(TASK.c.key).where(IN_HISTORY, TASK.c.id == task_id)
+    key = connection.execute(find_task, {"instance_id": source}).scalar_one()
+    too_recent = update(HISTORY_REFERENCE).where(_REFERENCE.owner == instance, _REFERENCE.last_task >= key)
+    connection.execute(too_recent.values(last_task=key - 1))
+    connection.execute(update(INSTANCE).where(INSTANCE.c.id == instance).values(forked_from=source))
 
 
 def release(connection: Connection, owner: str) -> None:

@@ -47,7 +47,7 @@ class Conversation(BaseModel):
     model: str = ""
     base_url: str = ""
     instance: str = ""
-    """The ID of the instance that `--continue` opens, if the user switched to a fork during the chat."""
+    """The ID of the instance that `--continue` opens, if the user switched to another during the chat."""
 
     def switch_to(self, instance: str) -> None:
         """Save `instance` as the one that `--continue` opens."""
@@ -90,6 +90,19 @@ class Session:
         self._preview.revision = revision
         self._server.update(self.instance.creator, InstanceName(self.instance.namespace, instance_id))
 
+    def restart(self, instance_id: str, revision: PreparedRevision, before_task: str = "") -> str:
+        """Suspend an instance, and return the ID of a new one that runs `revision`.
+
+        The new instance has the old one's turns before the task `before_task`, or none if that is empty.
+        """
+        self._preview.revision, agent = revision, revision.agent
+        new = self.client.create(agent.namespace, harness=agent.harness, template=agent.agent_template)
+        if before_task:
+            self._server.copy_history(new.id, instance_id, before_task)
+        with suppress(RequestError):  # Suspending only frees the memory of its processes.
+            self.client.suspend(agent.namespace, instance_id)
+        return new.id
+
 
 @contextmanager
 def open_session(
@@ -118,12 +131,12 @@ def open_session(
             server = stack.enter_context(serve(settings, preview=preview))
             _LOGGER.info("ready on %s", server.address)
             client = stack.enter_context(Client(server.address, token_file=token))
-            # With a fixed request ID, this returns the existing instance if there is one.
-            instance = client.create(
-                agent.namespace, harness=agent.harness, template=agent.agent_template, request_id="run"
-            )
             if conversation.instance:
                 instance = client.get(agent.namespace, conversation.instance)
+            else:  # With a fixed request ID, this returns the existing instance if there is one.
+                instance = client.create(
+                    agent.namespace, harness=agent.harness, template=agent.agent_template, request_id="run"
+                )
             _write_private(directory / _RECORD, conversation.model_dump_json())
         except BlockingIOError:
             hint = "exit the other `kagent-apply run`, or start a new conversation without `--continue`"

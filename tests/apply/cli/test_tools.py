@@ -192,7 +192,7 @@ def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path
                 edit(agent, "Say so", "Be brief. Say so")
                 first, is_brief, _ = say("pid")
                 assert (is_brief, "type /reload" in errors.read_text()) == (False, True)
-                assert say("/reload\n/retry") == (first, True, ["variables", "pid", "pid"])
+                assert say("/reload\npid") == (first, True, ["variables", "pid", "pid"])
                 say("exit")
                 second = int(say("pid")[0])
                 assert (is_alive(int(first)), is_alive(second)) == (False, True)
@@ -372,3 +372,20 @@ def test_client_example_needs_only_its_extra(project: Path, tmp_path: Path) -> N
             finally:
                 server.terminate()
     assert re.fullmatch(r"Run pid \{\}\? Got \d+\.", done.stdout), done.stdout + done.stderr
+
+
+def test_retry_replaces_the_last_turn_and_new_starts_again(project: Path) -> None:
+    with scripted_model(lambda _: f"answer {len(model.requests)}") as model:
+        options = "--base-url", model.url, "--mcp", "cluster=none"
+        first = call("run", *options, stdin=b"one\n/retry\ntwo\n")
+        edit(project / "agents/assistant.yaml", "Say so", "Be brief. Say so")
+        second = call("run", "--continue", *options, stdin=b"/retry\n/save-test a\n/new\nthree\n")
+    assert (first.status, second.status, "lost" in second.err) == (0, 0, False), first.err + second.err
+    assert [(request.texts("user"), request.texts("assistant")) for request in model.requests] == [
+        *[(["one"], [])] * 2,
+        *[(["one", "two"], ["answer 2"])] * 2,
+        (["three"], []),
+    ]
+    assert "Be brief" in model.requests[3].system
+    (saved,) = project.glob(".kagent/tests/**/a.yaml")
+    assert yaml.safe_load(saved.read_text())["cases"][0]["inputs"]["messages"] == ["one", "two"]
