@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 import kagent_render
-from kagent_apply.cli.options import FILE
 from kagent_apply.cli.preview.servers import McpOptions, check_names
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_render.common.console import Command, option_section, path_option
@@ -160,7 +159,11 @@ def local_options(function: Callable[..., None]) -> Callable[..., None]:
     """Add the options of `LocalFlags` to a click command, which receives them as `local`."""
     option = option_section("Local models and MCP servers")
 
-    @option("--secrets", type=FILE, help="Kubernetes Secret manifests with the agents' credentials.")
+    @option(
+        "--secrets",
+        type=click.Path(path_type=Path, dir_okay=False),
+        help="Kubernetes Secret manifests with the agents' credentials.",
+    )
     @option("--model", metavar="NAME", help="Use this model for every agent.")
     @option(
         "--base-url",

@@ -11,7 +11,8 @@ from typing import Any
 
 import click
 import yaml
-from ruamel.yaml import CommentedMap, YAMLError
+from ruamel.yaml.comments import CommentedMap
+from ruamel.yaml.error import YAMLError
 
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.cli.options import CliOptions, shared_options

@@ -141,7 +141,7 @@ def command(
 
 
 def _select_by_name(cases: list[AgentCase], names: Sequence[str]) -> list[AgentCase]:
-    selected = {}
+    selected: dict[str, AgentCase] = {}
     for name in names:
         exact = [case for case in cases if case.spec.name == name]
         matches = exact or [case for case in cases if name.lower() in case.spec.name.lower()]
