@@ -16,6 +16,9 @@ inputs:
   base:
     description: Revision to compare with. Defaults to the target branch of the pull request
     default: ""
+  download-charts:
+    description: Whether the review may download Helm charts, anonymously. If not, changing their values fails the review.
+    default: "true"
   output-branch:
     description: Fetched ref that holds the output, such as `origin/deploy`. The review then replaces the check
     default: ""

@@ -164,12 +164,9 @@ class Project:
         Raises:
             RenderError: The project is not in a Git repository, or `base` does not exist.
         """
-        from kagent_render.migrate.adopt import assume_roots  # imported here to keep `check` fast
         from kagent_render.review.diff import diff_revisions
 
-        return diff_revisions(
-            base, self._source.revision, self._run_options(options), progress, None, assume_roots
-        )
+        return diff_revisions(base, self._source.revision, self._run_options(options), progress)
 
     def _run_options(self, options: Options | None) -> RunOptions:
         options = options or Options()

@@ -10,6 +10,7 @@ import click
 
 from kagent_render.cli.options import (
     CliOptions,
+    charts_option,
     offline_option,
     shared_options,
     staged_option,
@@ -20,7 +21,6 @@ from kagent_render.common.console import Command, ExitCode, path_option, use_col
 from kagent_render.common.diagnostics.model import serialize_diagnostic
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
-from kagent_render.migrate.adopt import assume_roots
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
@@ -41,7 +41,7 @@ FORMATS = ("text", "json", "markdown", "html")
 )
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
 @click.option("--fail-on", type=click.Choice(["widening"]), help="Exit with 1 if an agent gains access.")
-@shared_options(path_option, staged_option, offline_option, formats=FORMATS)
+@shared_options(path_option, staged_option, offline_option, charts_option, formats=FORMATS)
 def command(
     options: CliOptions,
     base: str | None,
@@ -65,7 +65,7 @@ def command(
         options = dataclasses.replace(options, path=Path(last))
         base, head = (base if head else None), None
     with show_progress(options) as progress:
-        review = diff_revisions(base, head, options, progress, output_branch, assume_roots)
+        review = diff_revisions(base, head, options, progress, output_branch)
     if options.format == "json":
         _print_json(review)
     else:

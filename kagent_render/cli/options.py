@@ -71,6 +71,9 @@ source_options = add_options(
 
 _downloads = option_section("Downloads")
 offline_option = _downloads("--offline", is_flag=True, help="Disable network access.")
+charts_option = _downloads(
+    "--anonymous-charts", is_flag=True, help="Download Helm charts without credentials, even with --offline."
+)
 lock_options = add_options(
     offline_option,
     _downloads("--locked", is_flag=True, help="Only check; write no files."),

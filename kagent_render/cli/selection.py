@@ -19,12 +19,15 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
+from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
+from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots
+from kagent_render.pipeline.roots import Root, open_existing_roots, open_repository_files, open_roots
+from kagent_render.review.model import Unreviewed
+from kagent_render.sources.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +37,26 @@ class Selection:
     root: Root
     preparation: Preparation
     agents: Mapping[Owner, str]
+    view: RepositoryView
+
+    @property
+    def inventory(self) -> Inventory:
+        """What the whole repository deploys."""
+        return self.view.inventory
+
+    @property
+    def name(self) -> str:
+        """The project's directory relative to the PATH argument, or the name of an inferred environment."""
+        return (self.root.inferred.name if self.root.inferred else self.root.prefix) or "."
 
     @property
     def title(self) -> str:
         """The project's display name, used as a heading when several projects are shown."""
-        return self.root.assumed or os.path.relpath(self.root.directory)
+        return (
+            self.root.inferred.name or "other agents"
+            if self.root.inferred
+            else os.path.relpath(self.root.directory)
+        )
 
     @property
     def report(self) -> RootReport:
@@ -61,8 +79,10 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
         RenderError: An argument is neither an agent nor a directory.
     """
     paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
-    roots = {(it.directory, it.assumed): it for path in paths for it in _open(replace(options, path=path))}
-    projects = [_compile(root, options) for root in roots.values()]
+    opened = (project for path in paths for project in _open(replace(options, path=path)))
+    projects = list(
+        {(project.root.directory, project.name, *project.agents): project for project in opened}.values()
+    )
     known = {owner: name for project in projects for owner, name in project.agents.items()}
     selected: set[Owner] = set()
     for text in arguments:
@@ -77,19 +97,33 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
     ]
 
 
-def _open(options: CliOptions) -> list[Root]:
-    """Open the projects at a path. If the repository has none, open those that `init` would create."""
-    roots = open_roots(options)
-    if roots[0].config or roots[0].files.exists(CONFIG_FILE):
-        return roots
-    if roots[0].repository and list_nested_roots(replace(options, path=roots[0].repository)):
-        return roots
-    from kagent_render.migrate.adopt import assume_roots  # slow to import
-
-    return assume_roots(options) or roots
+def list_unreviewed(projects: Iterable[Selection]) -> list[Unreviewed]:
+    """Return the sources that could not be built, so that agents or their abilities may be missing."""
+    gaps = {gap.path: gap for view in {project.view for project in projects} for gap in reversed(view.gaps)}
+    return [Unreviewed(path, gap.reason, gap.message, gap.remedy) for path, gap in sorted(gaps.items())]
 
 
-def _compile(root: Root, options: CliOptions) -> Selection:
+def _open(options: CliOptions) -> list[Selection]:
+    """Compile the projects at a path, and those that are inferred for the other agents there."""
+    compiled = [(root, _compile(root, options)) for root in open_existing_roots(options)]
+    # Outside Git, the project is all that there is.
+    is_inside = len(compiled) == 1 and options.path.resolve().is_relative_to(compiled[0][0].directory)
+    scope = replace(options, path=compiled[0][0].directory) if is_inside else options
+    with show_progress(options) as progress, open_render_cache(enabled=options.uses_render_cache) as builds:
+        known = {root.directory: preparation for root, preparation in compiled}
+        view = RepositoryView(scope, open_repository_files(options), builds, progress, known)
+        view.inventory.complete()
+    roots = view.infer_roots()
+    if not compiled and not roots:
+        # An empty project lets the caller say what could not be read. Otherwise report the missing project.
+        roots = [view.open_empty_root()] if view.gaps else open_roots(options)
+    compiled += [(root, _compile(root, options)) for root in roots]
+    return [
+        Selection(root, preparation, _name_agents(root, preparation), view) for root, preparation in compiled
+    ]
+
+
+def _compile(root: Root, options: CliOptions) -> Preparation:
     if root.config is None:
         report = RootReport(root, (), root.diagnostics, (), aborted=True)
         if options.format == "json":
@@ -98,11 +132,17 @@ def _compile(root: Root, options: CliOptions) -> Selection:
             print_diagnostics(report, options)
         sys.exit(ExitCode.USAGE)
     with show_progress(options) as progress:
-        preparation = prepare_root(root, root.config, options, progress)
+        return prepare_root(root, root.config, options, progress)
+
+
+def _name_agents(root: Root, preparation: Preparation) -> dict[Owner, str]:
     pairs = [outcome.pair for outcome in preparation.outcomes]
+    if root.inferred:  # The agents that these call are shown with their own environment.
+        own = {(ref.namespace or "", ref.name or "") for ref in root.inferred.agents}
+        pairs = [pair for pair in pairs if (pair.namespace, pair.template) in own]
     owners: list[Owner] = [*pairs, *(outcome.ref for outcome in preparation.agents.outcomes)]
     names = AgentNames(pairs)
-    return Selection(root, preparation, {owner: names.format(owner) for owner in owners})
+    return {owner: names.format(owner) for owner in owners}
 
 
 def _spellings(owner: Owner) -> tuple[str, ...]:
@@ -128,5 +168,9 @@ def print_projects(
             click.echo(style.bold(f"# {printable(project.title)}"), color=color)
         for line in lines(index, style):
             click.echo(line, color=color)
-    if not any(project.agents for project in projects):
+    if unreviewed := list_unreviewed(projects):
+        click.echo(style.bold("\nNot read, so agents or abilities may be missing"), color=color)
+        for file in unreviewed:
+            click.echo(printable(f"  {file.path}: {file.message} [{file.reason.value}]"))
+    elif not any(project.agents for project in projects):
         click.echo("no agents found; run `kagent-render check -v` for details", err=True)

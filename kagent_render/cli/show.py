@@ -6,7 +6,6 @@ import shutil
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from functools import cache
 from typing import Any, Final
 
@@ -14,12 +13,13 @@ import click
 
 from kagent_render.cli.options import (
     CliOptions,
+    charts_option,
     offline_option,
     shared_options,
     source_options,
 )
 from kagent_render.cli.report import print_diagnostics, print_document
-from kagent_render.cli.selection import Selection, print_projects, select_agents
+from kagent_render.cli.selection import Selection, list_unreviewed, print_projects, select_agents
 from kagent_render.common.console import Command, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -57,7 +57,7 @@ _Row = tuple[str, Iterable[str]]
 
 @click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(source_options, offline_option, formats=("text", "json", "markdown", "html"))
+@shared_options(source_options, offline_option, charts_option, formats=("text", "json", "markdown", "html"))
 def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     """Show what agents can do, and their prompts, models, tools, Secrets and sub-agents.
 
@@ -72,7 +72,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     )
     groups = list(_describe_projects(projects, has_paths))
     agents = [agent for group in groups for agent in group]
-    unreviewed: list[_Json] = []
+    unreviewed = [file.to_json() for file in list_unreviewed(projects)]
     if options.format == "json":
         print_document({"version": JSON_VERSION, "agents": agents, "unreviewed": unreviewed}, reports)
     elif options.format == "markdown":
@@ -98,17 +98,13 @@ def _truncate(markdown: str, max_bytes: int) -> str:
     return data[: max_bytes - len(note)].rpartition(b"\n")[0].decode() + note
 
 
-def _list_objects(project: Selection) -> tuple[Document, ...]:
-    checkout = project.root.checkout
-    paths = [path for path in checkout.files("") if path.endswith((".yaml", ".yml"))]
-    return tuple(replace(found, path=path) for path in paths for found in checkout.documents(path))
-
-
 def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
     """Yield the JSON of each project's selected agents."""
-    index = cache(Deployment)  # The projects of one repository have the same objects.
+    index = cache(
+        lambda inventory: Deployment(inventory.objects)
+    )  # The projects of one repository have the same objects.
     profilers = [
-        Profiler(project.root, project.preparation, index(_list_objects(project))) for project in projects
+        Profiler(project.root, project.preparation, index(project.inventory)) for project in projects
     ]
     # A fix must suit every user of a server, including the agents that are not selected.
     profiles = (profiler.profile(pair) for profiler in profilers for pair in profiler.outcomes)
@@ -119,7 +115,7 @@ def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterat
             identity = {
                 "id": project.agents[owner],
                 "namespace": owner.namespace,
-                "project": project.root.assumed or project.root.prefix or ".",
+                "project": project.name,
                 "deadEnds": profiler.profile(owner).dead_ends,
                 "abilities": describe_abilities(
                     profiler.profile(owner), written_servers, has_paths=has_paths

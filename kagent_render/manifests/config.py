@@ -199,6 +199,8 @@ class EntryPointConfig:
     values: tuple[str, ...] = ()
     namespace: str | None = None
     release: str | None = None
+    repository: str | None = None
+    version: str | None = None
 
 
 @value_class
@@ -221,6 +223,8 @@ class RenderConfig:
     capabilities: tuple[str, ...] = ()
     namespace: str | None = None
     entrypoints: tuple[EntryPointConfig, ...] | None = None
+    remote_charts: tuple[EntryPointConfig, ...] = ()
+    """The remote charts in `spec.entrypoints`. They are reviewed, but locks do not depend on them."""
     preview: bool = False
     """True if the agents are compiled only to run on this machine. Only `Project.preview` sets this."""
     replaces_runtimes: bool = False
@@ -290,8 +294,7 @@ class EntryPoint:
             that are defined in undeployed objects, it identifies those variables too.
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
-        texts: The YAML of all objects, if kustomize or Helm was run.
-        resources: The inputs whose objects kustomize or the deployer includes.
+        variable_files: The files that Flux variables were taken from.
     """
 
     kind: str
@@ -303,5 +306,4 @@ class EntryPoint:
     origin: str = ""
     values: tuple[str, ...] = ()
     substitutes: bool = False
-    texts: tuple[str, ...] = ()
-    resources: frozenset[str] = frozenset()
+    variable_files: tuple[str, ...] = ()

@@ -244,7 +244,7 @@ def _foreign_agent_warning(document: Document) -> Diagnostic:
     return document.diagnostic(
         Reason.AGENT_NOT_COMPILED,
         ("kind",),
-        f"{ref.kind} `{ref.name}` is not compiled, locked or reviewed, because it uses `{ref.api_version}`",
+        f"{ref.kind} `{ref.name}` is not compiled or locked, because it uses `{ref.api_version}`",
         hint="use the target `kagent/v0`, run `kagent-render migrate`, or exclude the file in `spec.sources`",
         severity=Severity.WARNING,
     )

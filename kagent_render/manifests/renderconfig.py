@@ -283,10 +283,14 @@ class RetentionSpec(StrictModel):
 
 
 class HelmSpec(StrictModel):
-    """A Helm chart in this repository."""
+    """A Helm chart in this repository, or a remote one."""
 
     chart: PrintableText
-    """Directory of the chart, relative to the project."""
+    """Directory of the chart, relative to the project. With `repository`, the name of the chart."""
+    repository: PrintableText | None = None
+    """OCI or HTTP(S) URL of a chart repository. A remote chart is reviewed, but its agents get no locks."""
+    version: PrintableText | None = None
+    """Version of a remote chart, or a range. Defaults to the newest."""
     values: Annotated[list[PrintableText], Field(max_length=_MAX_ENTRIES)] | None = None
     """Values files, relative to the project or else to the chart. Later files take precedence."""
     namespace: DnsLabel | None = None
@@ -387,13 +391,19 @@ def _to_diagnostic(document: Document, problem: FieldProblem) -> Diagnostic:
 
 def _convert_entrypoint(spec: EntryPointSpec) -> EntryPointConfig:
     if helm := spec.helm:
-        return EntryPointConfig("helm", helm.chart, tuple(helm.values or ()), helm.namespace, helm.release)
+        chart, repository = helm.chart, helm.repository
+        if chart.startswith("oci://"):  # the form that `helm install` takes
+            repository, _, chart = chart.rpartition("/")
+        values = tuple(helm.values or ())
+        return EntryPointConfig("helm", chart, values, helm.namespace, helm.release, repository, helm.version)
     return next(EntryPointConfig(kind, path) for kind, path in spec if path is not None)
 
 
 def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
     artifacts = spec.artifacts or ArtifactsSpec.model_construct()
     oci = artifacts.oci or OciSpec.model_construct()
+    entries = list(map(_convert_entrypoint, spec.entrypoints or ()))
+    local = tuple(entry for entry in entries if not entry.repository)
     return RenderConfig(
         document,
         target=spec.target,
@@ -409,7 +419,9 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         kube_version=spec.kube_version,
         plugin_init_containers=bool(spec.plugin_init_containers),
         namespace=spec.namespace,
-        entrypoints=None if spec.entrypoints is None else tuple(map(_convert_entrypoint, spec.entrypoints)),
+        # Listing only remote charts leaves discovery on.
+        entrypoints=local if local or spec.entrypoints == [] else None,
+        remote_charts=tuple(entry for entry in entries if entry.repository),
         capabilities=tuple(spec.capabilities or ()),
     )
 

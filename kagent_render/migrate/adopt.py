@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import (
     CONTROLLER_TARGET,
     DEFAULT_OUTPUT,
@@ -35,7 +35,6 @@ from kagent_render.manifests.objects import (
     walk_fields,
 )
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
-from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.manifests.v0 import (
     OLD_GROUP,
@@ -169,26 +168,6 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     if survey:
         _check_separable(survey.entrypoints)
     return survey
-
-
-def assume_roots(options: RunOptions) -> list[Root]:
-    """Open `options.path` with the configurations that `init` would write. Return [] if it has no agents.
-
-    All kagent 0.x agents go into one project, in which each environment's copy of an agent counts as a
-    separate agent. An agent therefore keeps its name in the review when its environments start to differ.
-    """
-    survey = _survey(options) if options.path.is_dir() or options.revision else None
-    if survey is None:
-        return []
-    environments, target = survey.environments, survey.target
-    if target == V0_TARGET or any(is_foreign_agent(it.ref.group, it.ref.kind) for it in survey.objects):
-        target, environments = V0_TARGET, {"": list(_merge_nested(survey.entrypoints))}
-    roots = []
-    for name, entrypoints in environments.items():
-        text, _ = propose_config(survey, "", target, entrypoints)
-        config, diagnostics = read_config(MemoryFiles({CONFIG_FILE: text.encode()}))
-        roots.append(replace(survey.root, config=config, diagnostics=tuple(diagnostics), assumed=name))
-    return roots
 
 
 def _survey(options: RunOptions) -> Survey | None:

@@ -173,7 +173,7 @@ class Catalog:
         if root.directory not in self._services:
             entries = (it.entry for it in self.units if it.root is root and it.entry)
             self._services[root.directory] = Services(root.reader, root.checkout, entries)
-        return self._services[root.directory].find(name, namespace)
+        return self._services[root.directory].find_service(name, namespace)
 
 
 def _as_written(unit: Unit, document: Document) -> Document:

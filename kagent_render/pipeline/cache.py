@@ -33,10 +33,11 @@ from kagent_render.compiler.lock.inputs import CompiledPair, DigestedInventory
 from kagent_render.compiler.policy import Policy
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, restore_decoded
-from kagent_render.manifests.objects import CachedFile, CachedLocator
+from kagent_render.manifests.objects import CachedFile, CachedLocator, is_input
 from kagent_render.manifests.serialization import deserialize_resource, serialize_resource
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.overlays import Kustomizations
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""
@@ -144,10 +145,12 @@ class SqliteRenderCache:
 
     def __init__(self, connection: sqlite3.Connection) -> None:
         self._connection = connection
-        self._new: list[tuple[str, bytes]] = []
+        self._new: dict[str, bytes] = {}
 
     def get(self, key: str) -> bytes | None:
         """Return an entry, or None if it does not exist or has a wrong checksum."""
+        if key in self._new:
+            return self._new[key][_CHECKSUM_BYTES:]
         try:
             row = self._connection.execute("SELECT content FROM memo WHERE key = ?", (key,)).fetchone()
         except sqlite3.Error:
@@ -159,7 +162,7 @@ class SqliteRenderCache:
 
     def put(self, key: str, content: bytes) -> None:
         """Queue an entry to be written when the cache is closed."""
-        self._new.append((key, _checksum(key, content) + content))
+        self._new[key] = _checksum(key, content) + content
 
     def close(self) -> None:
         """Write the queued entries in one transaction and close the database."""
@@ -168,7 +171,9 @@ class SqliteRenderCache:
             self._connection.rollback()
             if self._new:
                 with self._connection:
-                    self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new)
+                    self._connection.executemany(
+                        "INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new.items()
+                    )
             self._connection.close()
 
 
@@ -273,6 +278,10 @@ def read_sources(
     For unchanged files, both steps use cached results. Call the function on every document inside the
     `with` block, because new results are saved to the cache when the block ends.
     """
+    if root.inferred:
+        documents = tuple(filter(is_input, root.inferred.documents.values()))
+        yield Sources(documents, (), Kustomizations(root.reader, ())), decode_document
+        return
     with open_render_cache(enabled=use_cache) as cache:
         files = ParseCache(cache, program_fingerprint(), root.reader)
         checkout = root.checkout

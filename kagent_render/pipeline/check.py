@@ -108,7 +108,7 @@ def check_root(root: Root, options: RunOptions, progress: Progress, *, deploying
 
 def has_tests(root: Root) -> bool:
     """Return whether a project has test files. Always False if the manifests come from stdin."""
-    return root.reader is root.files and bool(root.files.files(TEST_DIRECTORY).paths)
+    return root.reader is root.files and not root.inferred and bool(root.files.files(TEST_DIRECTORY).paths)
 
 
 def compile_root(
@@ -160,7 +160,9 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             strict=options.strict,
             incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,
-            find_service=Services(root.reader, root.checkout, sources.entrypoints).find,
+            find_service=(
+                root.inferred or Services(root.reader, root.checkout, sources.entrypoints)
+            ).find_service,
             diagnose=CompileCache(cache, root_cache_key(build_policy(config), config)).diagnose,
         )
     declared: list[Owner] = [

@@ -14,6 +14,7 @@ class Options:
 
     Attributes:
         offline: Download nothing. Use vendored and cached artifacts, or else the digests in the locks.
+        anonymous_charts: Download Helm charts for a review without credentials, even if `offline` is set.
         jobs: The maximum number of parallel downloads.
         strict: Treat warnings as errors.
         use_cache: Read and write the user's cache directory.
@@ -23,6 +24,7 @@ class Options:
     """
 
     offline: bool = False
+    anonymous_charts: bool = False
     jobs: int = 8
     strict: bool = False
     use_cache: bool = True

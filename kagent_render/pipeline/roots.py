@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
@@ -48,6 +48,9 @@ from kagent_render.sources.git.repository import (
 )
 from kagent_render.sources.readers import GitIndex, GitRevision, WorkTree
 
+if TYPE_CHECKING:
+    from kagent_render.sources.environments import Environment
+
 _MAX_NAMED_PROJECTS: Final = 5
 
 _CONFLICT_MARKER: Final = b"<<<<<<< "
@@ -72,8 +75,7 @@ class Root:
         diagnostics: The problems found in the RenderConfig.
         merge_sides: The files of the project on each side of an unfinished merge, rebase or cherry-pick.
         top: Outside Git, the directory in `repository_files` to which builds are confined.
-        assumed: Set only if the project has no `kagent-render.yaml`, in which case `config` is what `init`
-            would write. The value is the environment's name, or "" if there is only one environment.
+        inferred: Set if the project has no `kagent-render.yaml`. Its objects then come from the inventory.
     """
 
     directory: Path
@@ -88,7 +90,7 @@ class Root:
     diagnostics: tuple[Diagnostic, ...]
     merge_sides: tuple[Reader, ...] = ()
     top: str = ""
-    assumed: str | None = None
+    inferred: Environment | None = None
 
     @property
     def checkout(self) -> Checkout:
@@ -97,14 +99,14 @@ class Root:
         return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
 
 
-def open_directory(options: RunOptions) -> Root:
+def open_directory(options: RunOptions, reader: Reader | None = None) -> Root:
     """Open the directory `options.path` as a project, with default settings if it has no configuration."""
     repository, base = _find_repository(options)
     root = _open_root(
         options,
         base,
         "/".join(options.path.resolve().relative_to(base).parts),
-        _open_reader(options, base),
+        reader or _open_reader(options, base),
         repository,
     )
     if root.files.exists(CONFIG_FILE):

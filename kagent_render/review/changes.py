@@ -283,8 +283,7 @@ def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tu
 
 def _classify_removed(fact: Fact, new_scopes: set[str]) -> Change:
     effect = fact.topic.rule.removed.classify(fact.value, "")
-    # Deleting a `kagent/v1` project ends the review of its agents, but does not stop them.
-    if fact.scope not in new_scopes and effect is Effect.WIDENS and fact.topic != topics.COVERAGE:
+    if fact.scope not in new_scopes and effect is Effect.WIDENS:
         effect = Effect.NEUTRAL
     return _make_change(fact, None, ChangeKind.REMOVED, effect)
 

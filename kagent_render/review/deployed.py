@@ -12,10 +12,9 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 
-from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import Listing, Reader, ReadError, SkippedEntry
 from kagent_render.compiler.output.layout import Owner, classify_path
-from kagent_render.manifests.config import config_path, output_path, roots_among
+from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.guards import index_objects
@@ -54,10 +53,6 @@ class DeployedFiles:
             return self.reader.read(path)
         except ReadError:
             return None
-
-    def roots(self) -> list[str]:
-        """List the project directories that a review of the whole repository covers."""
-        return [root for root in roots_among(self._listing.paths) if "/." not in f"/{root}"]
 
     def branch_roots(self) -> list[str]:
         """List the directories that look like a project on an output branch.
@@ -141,22 +136,6 @@ def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]
     return kustomizations.list_overlays(
         {posixpath.join(run.root.repo_path, path): it for path, it in objects}
     )
-
-
-def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRun) -> Iterator[Change]:
-    """Report new or updated Git submodules that the review could not read.
-
-    They count as widening, because they may define agents that `kagent-render commit` would later render.
-    """
-    unread = {
-        posixpath.join(run.root.repo_path, it.source.path)
-        for it in run.diagnostics
-        if it.reason is Reason.SOURCE_UNREADABLE and it.source
-    }
-    note = "this submodule may define agents; check it out, or exclude it in spec.sources"
-    for entry in head.skipped:
-        if entry.commit and entry.path in unread and entry not in base.skipped:
-            yield widening(topics.OTHER, entry.path, ChangeKind.CHANGED, note)
 
 
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:

@@ -1,16 +1,24 @@
-"""Compare two versions of a repository, one project at a time."""
+"""Compare two versions of a repository.
+
+The gate passes only what it has read. Each version has an inventory of the objects that it deploys, and every
+change ends up in one of four places:
+
+1. A compiled agent differs. `changes.py` classifies the difference.
+2. An object that an agent depends on differs. `dependencies.py` compares it field by field.
+3. Something that could not be built differs. `unreviewed.py` reports its files, and they fail the gate.
+4. No agent can be affected, so it passes.
+"""
 
 from __future__ import annotations
 
 import dataclasses
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
-from kagent_render.common.diagnostics.model import AgentNames, PairRef
+from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
@@ -19,24 +27,25 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import output_path
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import has_tests
+from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
-    Root,
     missing_project_hint,
     open_existing_roots,
     open_repository_files,
     open_roots_at,
 )
-from kagent_render.review.changes import Change
+from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.dependencies import Dependencies, compare_manifests
 from kagent_render.review.deployed import (
     DeployedFiles,
     find_changed_overlays,
     find_sourceless_roots,
     find_unexplained_output,
-    find_unread_submodules,
 )
-from kagent_render.review.entrypoints import UncompiledOverlays, find_changed_entrypoints
+from kagent_render.review.entrypoints import find_changed_entrypoints, find_new_place
 from kagent_render.review.model import (
+    INSTALLATION,
     CaseChange,
     LockState,
     Review,
@@ -47,6 +56,7 @@ from kagent_render.review.model import (
     SubjectType,
     compare_subject,
 )
+from kagent_render.review.sides import AgentVersion, Match, Side, match_agents
 from kagent_render.review.snapshot import (
     RootSnapshot,
     SkillReader,
@@ -55,9 +65,9 @@ from kagent_render.review.snapshot import (
     find_unpinned_edits,
     load_snapshot,
 )
-from kagent_render.review.tolerated import tolerate_old_errors
+from kagent_render.review.unreviewed import find_unreviewed
 from kagent_render.sources.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
-from kagent_render.sources.overlays import Kustomizations
+from kagent_render.sources.inventory import complete_both
 
 
 def diff_revisions(
@@ -66,7 +76,6 @@ def diff_revisions(
     options: RunOptions,
     progress: Progress,
     output_branch: str | None = None,
-    assume_roots: Callable[[RunOptions], list[Root]] = lambda _: [],
 ) -> Review:
     """Compare two Git revisions of the projects that `options.path` selects in either revision.
 
@@ -77,7 +86,6 @@ def diff_revisions(
         progress: Called with a description of each step.
         output_branch: The branch that `commit` writes. Its locks supply the artifact and image digests for
             projects whose output is not committed beside their manifests.
-        assume_roots: Opens the projects of a revision that has no `kagent-render.yaml`, using defaults.
 
     Raises:
         RenderError: The arguments conflict, a revision does not exist, or a subdirectory has no project.
@@ -87,35 +95,20 @@ def diff_revisions(
     if output_branch is not None:
         commit = _resolve_revision(_nearest_existing_directory(options.path), output_branch)
         branch = _make_side(SideRef(output_branch, commit), options).files.reader
-    roots = list(_match_roots(before, after, assume_roots))
-    kustomizations = (
-        cache(lambda: before.files.kustomizations(old for old, _ in roots if old)),
-        cache(lambda: after.files.kustomizations(new for _, new in roots if new)),
-    )
-    all_roots = open_roots_at(after.options, after.files.roots(), after.files.reader)
-    all_roots += (new for _, new in roots if new and new.assumed is not None)
-    with open_render_cache(enabled=options.uses_render_cache) as builds:
-        overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots, builds)
-        builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
-        for old, new in roots:
-            builder.add_root(old, new)
-    builder.subjects += find_sourceless_roots(after.files)
-    tests = tuple(sorted(builder.tests, key=lambda it: (it.status == "passes", it.status != "fails")))
-    return Review(
-        before.ref, after.ref, tuple(builder.subjects), dict(builder.unchanged), tuple(builder.errors), tests
-    )
+    _load_projects(before, after, branch, progress)
+    _load_inventories(before, after, progress)
+    has_agents = before.projects or after.projects or before.inferred or after.inferred
+    review = _ReviewBuilder(before, after, progress).build()
+    # A repository may have no agents yet, but a path may be mistyped.
+    if not has_agents and not review.differs and not (options.path / ".git").exists():
+        raise RenderError(
+            f"no `kagent-render.yaml` found in, above or below `{options.path}` in either revision",
+            missing_project_hint(after.options),
+        )
+    return review
 
 
-@dataclass(frozen=True, slots=True)
-class _Side:
-    """One of the two compared versions (base or head), with the files of the whole repository."""
-
-    ref: SideRef
-    options: RunOptions
-    files: DeployedFiles
-
-
-def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> tuple[_Side, _Side]:
+def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> tuple[Side, Side]:
     directory = _nearest_existing_directory(options.path)
     first, second, use_merge_base = _parse_range(base, head)
     if second is not None and options.staged:
@@ -148,10 +141,10 @@ def _parse_range(base: str | None, head: str | None) -> tuple[str, str | None, b
     return first or "HEAD", second or "HEAD", use_merge_base
 
 
-def _make_side(ref: SideRef, options: RunOptions) -> _Side:
+def _make_side(ref: SideRef, options: RunOptions) -> Side:
     staged = options.staged and ref.commit is None
     options = dataclasses.replace(options, revision=ref.commit, staged=staged)
-    return _Side(ref, options, DeployedFiles(open_repository_files(options)))
+    return Side(ref, options, DeployedFiles(open_repository_files(options)))
 
 
 def _resolve_revision(directory: Path, revision: str) -> str:
@@ -186,169 +179,219 @@ def _nearest_existing_directory(path: Path) -> Path:
     return next(directory for directory in (absolute, *absolute.parents) if directory.is_dir())
 
 
-def _match_roots(
-    base: _Side, head: _Side, assume_roots: Callable[[RunOptions], list[Root]]
-) -> Iterator[tuple[Root | None, Root | None]]:
-    """Match the old and new version's projects by path. An added or removed one is matched with None."""
+def _load_projects(base: Side, head: Side, output_branch: Reader | None, progress: Progress) -> None:
+    """Compile both versions of each selected project that has a `kagent-render.yaml` in either."""
     paths = {
         root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)
     }
-    old, new = (
-        {root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)}
-        for side in (base, head)
-    )
-    if not old and not base.files.roots():
-        # kagent's controller runs the agents of the base even though it has no configuration.
-        assumed = (it for it in assume_roots(base.options) if not new or (it.config and it.config.locks_only))
-        old = {it.assumed or it.repo_path: it for it in assumed}
-        new = new or {it.assumed or it.repo_path: it for it in assume_roots(head.options)}
-    is_top = (head.options.path / ".git").exists()
-    if not old and not new and not is_top:  # A repository may have no agents yet, but a path may be mistyped.
-        raise RenderError(
-            f"no `kagent-render.yaml` found in, above or below `{head.options.path}` in either revision",
-            missing_project_hint(head.options),
-        )
-    for path in sorted(old.keys() | new.keys()):
-        yield old.get(path), new.get(path)
+    for path in sorted(paths):
+        versions = [
+            (side, root)
+            for side in (base, head)
+            for root in open_roots_at(side.options, [path], side.files.reader)
+        ]
+        outputs = {output_path(path, root.config.output) for _, root in versions if root.config}
+        sources_only = not any(side.files.entries(output) for side in (base, head) for output in outputs)
+        for side, root in versions:
+            files = Subdirectory(output_branch, path) if sources_only and output_branch else root.output_files
+            opened = dataclasses.replace(root, output_files=files)
+            side.projects[path] = load_snapshot(opened, side.options, progress, sources_only=sources_only)
 
 
-@dataclass
-class _ReviewBuilder:
-    """Compares the old and new version of each project, and collects the results into one review."""
-
-    base: _Side
-    head: _Side
-    kustomizations: tuple[Callable[[], Kustomizations], Callable[[], Kustomizations]]
-    overlays: UncompiledOverlays
-    output_branch: Reader | None
-    progress: Progress
-    subjects: list[Subject] = field(default_factory=list)
-    unchanged: Counter[SubjectType] = field(default_factory=Counter)
-    errors: list[SideErrors] = field(default_factory=list)
-    tests: list[CaseChange] = field(default_factory=list)
-
-    def add_root(self, old: Root | None, new: Root | None) -> None:
-        """Compare a project's old and new versions and record the result. One of the two may be missing."""
-        sources_only = not any(
-            side.files.entries(output_path(root.repo_path, root.config.output))
-            for side in (self.base, self.head)
-            for root in (old, new)
-            if root is not None and root.config is not None
-        )
-        is_configured = any(root and root.assumed is None for root in (old, new))
-        before, after = self._load(old, self.base, sources_only), self._load(new, self.head, sources_only)
-        if before and after and not is_configured:
-            before, after = tolerate_old_errors(before, after, self.overlays.has_changed)
-        for side, snapshot in ((self.base, before), (self.head, after)):
-            if snapshot and (errors := [it for it in snapshot.diagnostics if it.is_error]):
-                self.errors.append(SideErrors(side.ref, snapshot.root, errors))
-        outdated = (it for it in after.diagnostics if it.reason is Reason.SKILL_PIN_OUTDATED) if after else ()
-        if after and (warnings := [*after.tolerated, *(it for it in outdated if not it.is_error)]):
-            self.errors.append(SideErrors(self.head.ref, after.root, warnings))
-        snapshots = [snapshot for snapshot in (before, after) if snapshot is not None]
-        path = snapshots[0].root.assumed or snapshots[0].root.repo_path
-        # If a side's configuration is invalid, its agents and output are unknown. That counts as widening.
-        comparable = all(snapshot.run is not None for snapshot in snapshots)
-        old_run, new_run = (side.run if side else None for side in (before, after))
-        output = (
-            find_unexplained_output(self.base.files, self.head.files, old_run, new_run)
-            if comparable and is_configured
-            else {}
-        )
-        for owner, found in self.overlays.dependencies.find_changes(old_run, new_run).items():
-            output[owner] = [*output.get(owner, ()), *found]
-        changes = list(output.get(None, ()))
-        if new_run:
-            changes += find_changed_overlays(*self.kustomizations, old_run, new_run)
-            changes += dict.fromkeys(self.overlays.find_changes(new_run))
-            if old_run:
-                changes += find_changed_entrypoints(old_run, new_run)
-            if sources_only:
-                changes += find_unread_submodules(self.base.files, self.head.files, new_run)
-        old_config, new_config = (side.root_subject if side else None for side in (before, after))
-        if not is_configured:  # These settings were inferred from the manifests.
-            old_config, new_config = (
-                dataclasses.replace(it or SubjectSnapshot(LockState.CURRENT), files={}, prepared=tuple)
-                for it in (old_config, new_config)
+def _load_inventories(base: Side, head: Side, progress: Progress) -> None:
+    """Find what each version deploys, and compile the agents in it that no project covers."""
+    with open_render_cache(enabled=head.options.uses_render_cache) as builds:
+        for side in (base, head):
+            compiled = {
+                project.root.directory: project.preparation
+                for project in side.projects.values()
+                if project.preparation
+            }
+            side.view = RepositoryView(
+                side.options,
+                side.files.reader,
+                builds,
+                progress,
+                compiled,
+                base.view if side is head else None,
             )
-        if subject := compare_subject(SubjectType.ROOT, path or ".", path, old_config, new_config, changes):
-            self.subjects.append(subject)
-        if comparable:
-            self._add_agents(path, before, after, output)
+        complete_both(base.inventory, head.inventory)
+    for side in (base, head):
+        side.inferred = [
+            load_snapshot(root, side.options, progress, sources_only=True) for root in side.view.infer_roots()
+        ]
+
+
+class _ReviewBuilder:
+    """Compares the projects and agents of two loaded versions, and collects the results into one review."""
+
+    def __init__(self, base: Side, head: Side, progress: Progress) -> None:
+        self._base, self._head = base, head
+        self._dependencies = Dependencies(base, head)
+        self._skills = cache(lambda side, project: SkillReader(project, side.options, progress))
+        self._kustomizations = cache(
+            lambda side: side.files.kustomizations(project.root for project in side.projects.values())
+        )
+        self._old, self._new = list(base.list_agents()), list(head.list_agents())
+        self._output: dict[str, dict[Owner | None, list[Change]]] = {}
+        self._subjects: list[Subject] = []
+        self._unchanged: Counter[SubjectType] = Counter()
+        self._invalid = 0
+        self._tests: list[CaseChange] = []
+
+    def build(self) -> Review:
+        """Return the review."""
+        base, head = self._base, self._head
+        for path in sorted({*base.projects, *head.projects}):
+            self._add_project(path, base.projects.get(path), head.projects.get(path))
+        if changes := self._dependencies.compare_installation():
+            self._subjects.append(
+                Subject(SubjectType.ROOT, INSTALLATION, "", ChangeKind.CHANGED, tuple(changes))
+            )
+        matches = sorted(match_agents(self._old, self._new), key=_order)
+        names = AgentNames(
+            {agent.owner for agent in map(_latest, matches) if isinstance(agent.owner, PairRef)}
+        )
+        copies = Counter(agent.owner for agent in set(map(_latest, matches)))
+        for match in matches:
+            agent = _latest(match)
+            # An inferred project has no name that the user knows, so copies are told apart by their source.
+            place = (
+                agent.sources[0].label
+                if agent.is_inferred and copies[agent.owner] > 1
+                else agent.project.root.repo_path
+            )
+            self._add_agent(*match, place, names)
+        self._add_stray_output()
+        self._subjects += find_sourceless_roots(head.files)
+        return Review(
+            base.ref,
+            head.ref,
+            tuple(self._subjects),
+            dict(self._unchanged),
+            tuple(self._list_errors()),
+            tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
+            tuple(find_unreviewed(base, head)),
+            self._invalid,
+        )
+
+    def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
+        """Compare a project's settings, output and tests. One of its two versions may be missing."""
+        old_run, new_run = before.run if before else None, after.run if after else None
+        changes: list[Change] = []
+        if (before and not old_run) or (after and not new_run):
+            # With an invalid configuration, the agents are unknown. The project's own errors fail the gate.
+            self._old = [agent for agent in self._old if agent.project is not before]
+            self._new = [agent for agent in self._new if agent.project is not after]
+        else:
+            self._output[path] = find_unexplained_output(self._base.files, self._head.files, old_run, new_run)
+            changes += self._output[path].pop(None, ())
             self._add_tests(path, before, after)
+        if before and not after:
+            orphans = find_orphaned_locks(before, Subdirectory(self._head.files.reader, path))
+            self._new += (AgentVersion(self._head, before, owner, state) for owner, state in orphans.items())
+        if new_run:
+            loaders = partial(self._kustomizations, self._base), partial(self._kustomizations, self._head)
+            changes += find_changed_overlays(*loaders, old_run, new_run)
+            changes += find_changed_entrypoints(old_run, new_run) if old_run else ()
+        settings = before.root_subject if before else None, after.root_subject if after else None
+        if subject := compare_subject(SubjectType.ROOT, path or ".", path, *settings, changes):
+            self._subjects.append(subject)
 
     def _add_tests(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         if any(side and has_tests(side.root) for side in (before, after)):
             from kagent_render.review.behavior import compare_tests
 
-            self.tests += compare_tests(path, before, after)
+            self._tests += compare_tests(path, before, after)
 
-    def _load(self, root: Root | None, side: _Side, sources_only: bool) -> RootSnapshot | None:
-        if root is None:
-            return None
-        if sources_only and self.output_branch is not None:
-            root = dataclasses.replace(root, output_files=Subdirectory(self.output_branch, root.repo_path))
-        sources_only = sources_only or root.assumed is not None
-        return load_snapshot(root, side.options, self.progress, sources_only=sources_only)
-
-    def _add_agents(
-        self,
-        path: str,
-        before: RootSnapshot | None,
-        after: RootSnapshot | None,
-        output: Mapping[Owner | None, Sequence[Change]],
+    def _add_agent(
+        self, before: AgentVersion | None, after: AgentVersion | None, place: str, names: AgentNames
     ) -> None:
-        old = before.subjects if before is not None else {}
-        if after is not None:
-            new = after.subjects
+        agent = _latest((before, after))
+        owner, old, new = agent.owner, before.state if before else None, after.state if after else None
+        if after is None and agent.is_inferred and any(map(self._head.has_failed, agent.sources)):
+            return  # The agent may well remain. Its source is reported as not reviewed.
+        changes = [] if agent.is_inferred else self._output[place].pop(owner, [])
+        changes += find_unpinned_edits(
+            before.project if before else None, after.project if after else None, owner
+        )
+        if before and after and before.manifests and after.manifests:
+            changes += self._compare_deployment(before, after)
+        was_invalid = bool(before and before.is_inferred and before.state.state is LockState.FAILED)
+        if was_invalid:
+            # Without a configuration, nobody can exclude a broken example. Its manifests have been compared.
+            old = SubjectSnapshot(LockState.CURRENT)
+            new = old if after and after.is_inferred and after.state.state is LockState.FAILED else new
+        subject = compare_subject(_subject_type(owner), str(owner), place, old, new, changes)
+        if subject is None and was_invalid:
+            self._invalid += 1
+        elif subject is None:
+            self._unchanged[_subject_type(owner)] += 1
+        elif isinstance(owner, PairRef):
+            subject = dataclasses.replace(subject, display_name=names.format(owner))
+            old_pair = before.owner if before and isinstance(before.owner, PairRef) else owner
+            skills = (
+                self._skills(self._base, before.project if before else None),
+                self._skills(self._head, after.project if after else None),
+            )
+            self._subjects.append(add_skill_patches(subject, old_pair, owner, *skills))
         else:
-            assert before is not None
-            new = find_orphaned_locks(before, Subdirectory(self.head.files.reader, path))
-        old_skills = SkillReader(before, self.base.options, self.progress)
-        new_skills = SkillReader(after, self.head.options, self.progress)
-        owners = {*old, *new, *(owner for owner in output if owner is not None)}
-        matches = _match_agents(old, new, owners)
-        names = AgentNames(owner for _, owner in matches if isinstance(owner, PairRef))
-        for previous, owner in sorted(
-            matches, key=lambda it: (not isinstance(it[1], PairRef), str(it[::-1]))
-        ):
-            kind, earlier = _subject_type(owner), old.get(previous) if previous else None
-            extra = [*output.get(owner, ()), *find_unpinned_edits(before, after, owner)]
-            subject = compare_subject(kind, str(owner), path, earlier, new.get(owner), extra)
-            if subject is None:
-                self.unchanged[kind] += 1
-            elif isinstance(owner, PairRef):
-                subject = dataclasses.replace(subject, display_name=names.format(owner))
-                old_pair = previous if isinstance(previous, PairRef) else owner
-                self.subjects.append(add_skill_patches(subject, old_pair, owner, old_skills, new_skills))
-            else:
-                self.subjects.append(subject)
+            self._subjects.append(subject)
+
+    def _compare_deployment(self, before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
+        """Yield the changes to an agent that its compiled form does not show."""
+        yield from self._dependencies.compare_agent(before, after)
+        if LockState.FAILED in (before.state.state, after.state.state):
+            yield from compare_manifests(before, after)
+        # Within a project, `find_changed_entrypoints` does this.
+        if before.is_inferred or after.is_inferred:
+            old, new = self._base.list_namesakes(before), self._head.list_namesakes(after)
+            if change := find_new_place(self._head, old, new, after.sources):
+                yield change
+
+    def _add_stray_output(self) -> None:
+        """Report output files for agents that have neither a manifest nor a lock."""
+        for path, output in self._output.items():
+            for owner, changes in output.items():
+                assert owner is not None
+                self._subjects.append(
+                    Subject(_subject_type(owner), str(owner), path, ChangeKind.CHANGED, tuple(changes))
+                )
+
+    def _list_errors(self) -> Iterator[SideErrors]:
+        for side in (self._base, self._head):
+            for project in side.projects.values():
+                shown = [
+                    found
+                    for found in project.diagnostics
+                    if found.is_error or (side is self._head and found.reason is Reason.SKILL_PIN_OUTDATED)
+                ]
+                if shown:
+                    yield SideErrors(side.ref, project.root, shown)
+        # Without a configuration, an error that the base already has is only a warning.
+        old = {
+            (found.reason, found.object, found.message)
+            for project in self._base.inferred
+            for found in project.diagnostics
+        }
+        for project in self._head.inferred:
+            errors = [found for found in project.diagnostics if found.is_error]
+            for index, error in enumerate(errors):
+                if (error.reason, error.object, error.message) in old:
+                    errors[index] = dataclasses.replace(error, severity=Severity.WARNING)
+            if errors:
+                yield SideErrors(self._head.ref, project.root, errors)
 
 
-def _match_agents(
-    old: Mapping[Owner, SubjectSnapshot], new: Mapping[Owner, SubjectSnapshot], owners: set[Owner]
-) -> list[tuple[Owner | None, Owner]]:
-    """Return (old name, new name) for each agent to compare.
+def _latest(match: Match) -> AgentVersion:
+    agent = match[1] or match[0]
+    assert agent is not None
+    return agent
 
-    An Agent is still the same agent if its Harness or API version changes. If several environments define it,
-    each new definition is compared with the old one from the same build or file.
-    """
-    namesakes: defaultdict[tuple[str, str], list[PairRef]] = defaultdict(list)
-    for pair in (it for it in owners if isinstance(it, PairRef)):
-        namesakes[pair.namespace, pair.template].append(pair)
-    matches: list[tuple[Owner | None, Owner]] = []
-    for pairs in namesakes.values():
-        before = [it for it in pairs if it in old and old[it].state is not LockState.ORPHANED]
-        after = [it for it in pairs if it in new and new[it].places]
-        kept = [it for it in before if it in after and old[it].places == new[it].places]
-        matches += ((it, it) for it in kept)
-        before = [it for it in before if it not in kept]
-        is_unique = not kept and len(before) == len(after) == 1
-        matches += [(a, b) for a in before for b in after if is_unique or old[a].places & new[b].places]
-    used, matched = {it for it, _ in matches}, {it for _, it in matches}
-    return matches + [
-        (None if it in used else it, it) for it in owners - matched if it in new or it not in used
-    ]
+
+def _order(match: Match) -> tuple[object, ...]:
+    agent = _latest(match)
+    return agent.project.root.repo_path, not isinstance(agent.owner, PairRef), str(agent.owner)
 
 
 def _subject_type(owner: Owner) -> SubjectType:

@@ -32,7 +32,7 @@ from kagent_render.compiler.settings import effective_snapshot_location, effecti
 from kagent_render.compiler.targets.base import Setting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
-from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS, RenderConfig
+from kagent_render.manifests.config import CONTROLLER_TARGET, DEFAULT_OUTPUT, LOCK_ONLY_TARGETS, RenderConfig
 from kagent_render.manifests.credentials import format_command, may_be_credential
 from kagent_render.manifests.hub import (
     AgentPlugin,
@@ -694,13 +694,18 @@ def _plugin_scope(plugin: str) -> str:
 
 def config_facts(config: RenderConfig) -> Iterator[Fact]:
     """Yield the settings in `kagent-render.yaml` that the review compares."""
-    yield Fact(topics.OUTPUT, "", "output", config.output)
-    yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
+    # Adding locks to agents that kagent's controller runs deploys nothing.
+    if not config.locks_only or config.output != DEFAULT_OUTPUT:
+        yield Fact(topics.OUTPUT, "", "output", config.output)
+    if not config.locks_only:
+        yield Fact(
+            topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false"
+        )
+    # Later reviews will not report these files, although they may still be deployed.
+    for pattern in config.sources:
+        if pattern.startswith("!"):
+            yield Fact(topics.COVERAGE, "", pattern.removeprefix("!"))
     spec = config.document.value.get("spec")
-    if config.locks_only and isinstance(spec, dict):
-        # The cluster gets the source manifests, so an agent that the project no longer reads keeps running.
-        selection = {name: spec[name] for name in ("sources", "entrypoints", "namespace") if name in spec}
-        yield Fact(topics.COVERAGE, "", "", compact_json(selection) if selection else "all manifests")
     for field, value in flatten(spec if isinstance(spec, dict) else {}):
         if field == "target":  # target names can resemble credentials but are safe to show
             yield Fact(topics.CONFIGURATION, "", field, value)

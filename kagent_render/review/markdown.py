@@ -87,11 +87,21 @@ class _Block:
 
 def format_markdown(review: Review, limit: int) -> str:
     """Return a comment of at most `limit` characters, omitting the least important details if necessary."""
+    unreviewed = _format_unreviewed(review, limit // 3)
     if not review.tests:
-        return _format_subjects(review, limit)
+        return _format_subjects(review, limit - utf16_length(unreviewed)) + unreviewed
     # Anyone can write a transcript, so tests get only the space that the other changes leave.
-    text = _format_subjects(review, limit - _FOOTER_CHARS)
+    text = _format_subjects(review, limit - utf16_length(unreviewed) - _FOOTER_CHARS) + unreviewed
     return text + _format_tests(review, limit - utf16_length(text))
+
+
+def _format_unreviewed(review: Review, limit: int) -> str:
+    text = "\n**Not reviewed**\n" if review.unreviewed else ""
+    for file in review.unreviewed:
+        row = f"\n- {code_span(file.path)}: {code_span(file.message)}; {code_span(file.remedy)}\n"
+        for part in (row, _format_lines(file.patch)):
+            text += part if utf16_length(text + part) <= limit else ""
+    return text
 
 
 def _format_tests(review: Review, limit: int) -> str:

@@ -38,6 +38,9 @@ _DAMAGE_REASONS: Final = frozenset(
 BASE: Final = "base"
 HEAD: Final = "head"
 
+INSTALLATION: Final = "kagent's installation"
+"""The name of the subject for the controller and other objects that affect all agents."""
+
 
 _UNEXPLAINED_DIFFERENCE: Final = Change(
     topics.OTHER, "", "", ChangeKind.CHANGED, Effect.WIDENS, None, None, note="the rendered files differ"
@@ -407,6 +410,30 @@ class CaseChange:
 
 
 @dataclass(frozen=True, slots=True)
+class Unreviewed:
+    """A file that may affect agents in ways that are unknown. All of its text is untrusted.
+
+    `patch` is the file's diff. It is empty in the output of `show`.
+    """
+
+    path: str
+    reason: Reason
+    message: str
+    remedy: str
+    patch: Patch = field(default_factory=lambda: Patch("", ChangeKind.CHANGED))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the file as JSON data."""
+        return {
+            "path": self.path,
+            "code": self.reason.value,
+            "reason": self.message,
+            "remedy": self.remedy,
+            "lines": list(self.patch.lines),
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class Review:
     """The differences between two versions of a repository.
 
@@ -417,6 +444,8 @@ class Review:
         unchanged: How many agents, PlatformAgents and projects have nothing to report.
         errors: Compilation errors, grouped by version and project.
         tests: The test cases that changed. Passing cases come last. Tests never affect `widens`.
+        unreviewed: The changed files that could not be read. They fail both gates.
+        invalid: How many agents compile in neither version, and have the same manifests in both.
     """
 
     base: SideRef
@@ -425,6 +454,8 @@ class Review:
     unchanged: Mapping[SubjectType, int] = field(default_factory=dict)
     errors: tuple[SideErrors, ...] = ()
     tests: tuple[CaseChange, ...] = ()
+    unreviewed: tuple[Unreviewed, ...] = ()
+    invalid: int = 0
 
     @property
     def changes(self) -> list[Change]:
@@ -434,17 +465,17 @@ class Review:
     @property
     def differs(self) -> bool:
         """Whether there is anything to report: a change, or a problem such as a stale lock."""
-        return bool(self.subjects or self.tests)
+        return bool(self.subjects or self.tests or self.unreviewed)
 
     @property
     def widens(self) -> bool:
         """Whether any agent gains access, or might gain it."""
-        return any(subject.effect is Effect.WIDENS for subject in self.subjects)
+        return bool(self.unreviewed) or any(subject.effect is Effect.WIDENS for subject in self.subjects)
 
     @property
     def is_risky(self) -> bool:
         """Whether the review fails `--fail-on risk`."""
-        return any(subject.is_risky for subject in self.subjects)
+        return bool(self.unreviewed) or any(subject.is_risky for subject in self.subjects)
 
     @property
     def head_errors(self) -> list[Diagnostic]:
@@ -487,7 +518,12 @@ _VERBS: Final = (
 def format_verdict(review: Review) -> str:
     """Summarize a review in one line. The result has no text from manifests, so it needs no escaping."""
     unchanged = _format_unchanged(review)
-    if not review.subjects:
+    if review.invalid:
+        invalid = plural(
+            review.invalid, "untouched agent does not compile", "untouched agents do not compile"
+        )
+        unchanged = f"{unchanged}, {invalid}" if unchanged else invalid
+    if not review.subjects and not review.unreviewed:
         return f"No agent changed: {unchanged or 'no agents found'}"
     types = {subject.type for subject in review.subjects}
     mixed = "item" if SubjectType.ROOT in types else "agent"
@@ -500,6 +536,8 @@ def format_verdict(review: Review) -> str:
             if counts[effect]
         )
     ]
+    if review.unreviewed:
+        parts.append(f"{plural(len(review.unreviewed), 'file')} not reviewed")
     if review.uncertain:
         parts.append(f"{len(review.uncertain)} uncertain (counted as widening)")
     if review.from_other_release:
@@ -540,7 +578,7 @@ def review_to_json(review: Review) -> dict[str, Any]:
         "head": _side_to_json(review.head),
         "roots": list(map(_subject_to_json, roots)),
         "agents": list(map(_agent_to_json, agents)),
-        "unreviewed": [],
+        "unreviewed": [file.to_json() for file in review.unreviewed],
         "unchanged": sum(review.unchanged.values()),
         **({"tests": list(map(_case_to_json, review.tests))} if review.tests else {}),
     }

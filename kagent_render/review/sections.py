@@ -14,7 +14,7 @@ from typing import Final
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, change_sort_key
-from kagent_render.review.model import Review, Subject, SubjectType
+from kagent_render.review.model import INSTALLATION, Review, Subject, SubjectType
 from kagent_render.review.topics import Effect
 
 _MIN_GROUP_SIZE: Final = 3
@@ -49,7 +49,7 @@ class Section:
 def subject_title(subject: Subject) -> str:
     """Return an unescaped heading, such as `team/helper` or `platform agent team/ops in prod`."""
     root = f" in {subject.root}" if subject.root and subject.type is not SubjectType.ROOT else ""
-    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
+    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR and subject.name != INSTALLATION else ""
     return f"{kind}{subject.display_name or subject.name}{root}"
 
 

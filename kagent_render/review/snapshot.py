@@ -11,6 +11,7 @@ from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
 from kagent_render.compiler.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
 from kagent_render.compiler.lock.inputs import CompiledPair
@@ -23,6 +24,7 @@ from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
+from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.source_identity import source_identity
 from kagent_render.manifests.v0 import as_v1alpha2
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
@@ -54,12 +56,13 @@ from kagent_render.review.facts import (
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
 from kagent_render.review.v0 import v0_facts
 from kagent_render.sources.built import with_default_namespace
+from kagent_render.sources.references import ObjectGraph
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 
 _INVALID_CONFIG = "the configuration is invalid, so no agents can be compared"
 _INCOMPLETE = "some files cannot be read or compiled"
-BLOCKED = "the agent depends on an invalid manifest"
+_BLOCKED = "the agent depends on an invalid manifest"
 _OUTPUT_MODIFIED = "the output directory differs from what `kagent-render render` would write"
 
 
@@ -100,7 +103,8 @@ class CommittedLocks:
 
     def read(self, owner: Owner) -> CommittedLock:
         """Read the lock of an agent or PlatformAgent."""
-        path = lock_path(owner)
+        # A name such as `${NAME}` is an error already, and has no directory.
+        path = "" if isinstance(owner, PairRef) and not has_valid_path(owner) else lock_path(owner)
         if path not in self._files:
             return CommittedLock(exists=False)
         text = self._output.read(path, _MAX_LOCK_BYTES)
@@ -114,7 +118,7 @@ class CommittedLocks:
         return frozenset(entry.path for entry in self._output.entries() if entry.kind is OutputEntryKind.FILE)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, eq=False)
 class RootSnapshot:
     """A compiled project in the old or the new version.
 
@@ -122,7 +126,6 @@ class RootSnapshot:
         root_subject: The project's own configuration and errors.
         subjects: Its agents and PlatformAgents.
         run: The compiler's result, or None if the configuration is invalid.
-        tolerated: Errors that were downgraded to warnings, because they do not affect the review.
     """
 
     root: Root
@@ -130,7 +133,16 @@ class RootSnapshot:
     subjects: Mapping[Owner, SubjectSnapshot] = field(default_factory=dict)
     diagnostics: Sequence[Diagnostic] = ()
     run: RootRun | None = None
-    tolerated: Sequence[Diagnostic] = ()
+
+    @property
+    def documents(self) -> Sequence[Document]:
+        """The objects that the project compiles."""
+        return self.preparation.documents if self.preparation else ()
+
+    @cached_property
+    def graph(self) -> ObjectGraph:
+        """The references among `documents`."""
+        return ObjectGraph(self.documents)
 
     @property
     def preparation(self) -> Preparation | None:
@@ -320,7 +332,7 @@ class _SubjectLoader:
         self, owner: Owner, diagnostics: Iterable[Diagnostic] = (), *, blocked: bool = True
     ) -> SubjectSnapshot:
         committed = self._locks.read(owner)
-        messages = (*_error_messages(diagnostics), *((BLOCKED,) if blocked else ()))
+        messages = (*_error_messages(diagnostics), *((_BLOCKED,) if blocked else ()))
         return SubjectSnapshot(
             LockState.FAILED, messages, committed=committed.facts, revision=committed.revision
         )

@@ -140,6 +140,12 @@ def format_text(review: Review, style: Style) -> Iterator[str]:
     for section in build_sections(review):
         yield ""
         yield from _format_section(section, sides, style)
+    if review.unreviewed:
+        yield from ("", style.bold("Not reviewed"))
+    for file in review.unreviewed:
+        yield f"  {one_line(file.path)}: {one_line(file.message)} [{file.reason.value}]"
+        yield f"    {style.hint('hint')}: {one_line(file.remedy)}"
+        yield from _format_patch(file.patch, style)
     if review.tests:
         yield from ("", style.bold(format_test_verdict(review)))
     for case in review.tests:

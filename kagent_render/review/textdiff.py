@@ -6,13 +6,15 @@ in each text. A segment that is still too expensive to compare is shown as entir
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from kagent_render.manifests.credentials import looks_like_credential
+from kagent_render.manifests.credentials import is_opaque_key, looks_like_credential, may_be_credential
+from kagent_render.review.hidden import reveal
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000
@@ -29,12 +31,25 @@ Anchor = tuple[int, int]
 REDACTED_LINE: Final = "(this line looks like a credential and is not shown)"
 
 
+Redactor = Callable[[Sequence[str]], list[str]]
+
+_SETTING: Final = re.compile(
+    r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
+)
+_SECRET_NAME: Final = re.compile(
+    r"(?i)(key|token|secret|pass(word|wd|phrase)?|pwd|credentials?|auth(orization)?|dsn)$"
+)
+_NAMES_AN_OBJECT: Final = re.compile(
+    r"(^|\.)(key|name|secretKey|image|digest|commit|\w*(apiKey|existing|Pull)Secret(Key)?|\w+(Name|Ref)|(values|topology)Key)$"
+)
+_PLAIN_VALUE: Final = re.compile(r"true|false|null|\$\{?[A-Z_.]+|(var|local|data)\..*")
+
 _KEY_BEGINS: Final = "-----BEGIN"
 _KEY_ENDS: Final = "-----END"
 _KEY: Final = "PRIVATE KEY"
 
 
-def unified_diff(before: str, after: str) -> tuple[str, ...]:
+def unified_diff(before: str, after: str, redact: Redactor | None = None) -> tuple[str, ...]:
     """Return hunks in `diff -u` format, without file headers and with credentials redacted.
 
     If only one text ends with a newline, the difference appears as an empty last line.
@@ -42,11 +57,46 @@ def unified_diff(before: str, after: str) -> tuple[str, ...]:
     old, new = before.split("\n") if before else [], after.split("\n") if after else []
     if before.endswith("\n") and after.endswith("\n"):
         del old[-1], new[-1]
-    return tuple(_format_hunks(old, new))
+    return tuple(_format_hunks(old, new, redact or redact_lines))
 
 
-def _format_hunks(old: list[str], new: list[str]) -> Iterator[str]:
-    shown_old, shown_new = redact_lines(old), redact_lines(new)
+def config_diff(before: str, after: str) -> tuple[str, ...]:
+    """Return the diff of two configuration files, which also hides the values of keys such as `password`."""
+    return unified_diff(reveal(before).rstrip("\n"), reveal(after).rstrip("\n"), _redact_settings)
+
+
+def _redact_settings(lines: Sequence[str]) -> list[str]:
+    shown, variable, block_indent = [], "", None
+    for line, checked in zip(lines, redact_lines(lines), strict=True):
+        indent = len(line) - len(line.lstrip())
+        if block_indent is not None and (indent > block_indent or not line.strip()):
+            shown.append(REDACTED_LINE)
+            continue
+        block_indent, text = None, checked
+        for setting in _SETTING.finditer(checked):
+            name, value = setting["name"], setting["value"]
+            # An environment variable or a Helm parameter has its name and its value in separate fields.
+            variable = value if name == "name" else variable
+            if _is_secret_setting(variable if name == "value" else name, value):
+                block_indent = indent if value[0] in "|><" else None
+                text = f"{checked[: setting.start('value')]}(not shown)"
+                break
+        shown.append(text)
+    return shown
+
+
+def _is_secret_setting(name: str, value: str) -> bool:
+    if _NAMES_AN_OBJECT.search(name) or _PLAIN_VALUE.fullmatch(value):
+        return False
+    return (
+        bool(_SECRET_NAME.search(name))
+        or ("?" in value and may_be_credential("", value))
+        or is_opaque_key(value)
+    )
+
+
+def _format_hunks(old: list[str], new: list[str], redact: Redactor) -> Iterator[str]:
+    shown_old, shown_new = redact(old), redact(new)
     for group in _group_opcodes(_compute_opcodes(old, new)):
         (_, old_start, _, new_start, _), (_, _, old_end, _, new_end) = group[0], group[-1]
         yield f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@"

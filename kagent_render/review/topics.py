@@ -273,7 +273,7 @@ RECORD: Final = Topic(
 )
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 COVERAGE: Final = Topic(
-    "coverage", "reviewed files", "which deployed manifests a lock-only project reads", ALWAYS_WIDENS
+    "coverage", "excluded files", "files that `spec.sources` excludes from the review", GRANT
 )
 UNEXPLAINED: Final = Topic(
     "unexplained", "unexplained output", "output that the manifests do not produce", GRANT

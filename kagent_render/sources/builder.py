@@ -47,7 +47,7 @@ class _Result:
 
     label: str
     inputs: set[str]
-    texts: list[str] = field(default_factory=list)
+    variable_files: list[str] = field(default_factory=list)
     undeployed_variables: set[str] = field(default_factory=set)
 
 
@@ -66,6 +66,9 @@ class Builder:
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
         self._builds: dict[str, KustomizeBuild] = {}
+
+    def _keeps(self, document: Document) -> bool:
+        return self._finder.for_inventory or is_input(document)
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.
@@ -86,7 +89,7 @@ class Builder:
         pending: list[tuple[Candidate, Sequence[Candidate], tuple[object, ...]]] = [(candidate, peers, ())]
         while pending:
             current, context, parents = pending.pop(0)
-            documents = self._add_one(current, context, listed=listed and current is candidate)
+            documents = self.add_one(current, context, listed=listed and current is candidate)
             children = (
                 self._finder.children(current)
                 if documents is None
@@ -103,10 +106,9 @@ class Builder:
 
     def add_chart(self, chart: ChartBuild, directory: str) -> None:
         """Build the Helm chart in a directory of the repository."""
-        path, values = self._checkout.to_project(directory), ", ".join(chart.entry.values)
-        label = f"{path} ({values})" if values else path
+        path = self._checkout.to_project(directory)
         try:
-            documents = chart.run(directory, label)
+            documents = chart.run_for_locks()
         except BuildError as error:
             self.diagnostics += error.diagnostics
             documents = []
@@ -116,12 +118,10 @@ class Builder:
             it for it in chart.inputs if not holds_project or self._checkout.find_chart(it) is not None
         )
         inputs = frozenset(map(self._checkout.to_project, chart.inputs))
-        files = tuple(map(self._checkout.to_project, chart.values))
-        self.entrypoints.append(
-            EntryPoint("helm", path, label, tuple(documents), inputs, values=files, texts=tuple(chart.texts))
-        )
+        files = tuple(map(self._checkout.to_project, chart.release.values_files))
+        self.entrypoints.append(EntryPoint("helm", path, chart.label, tuple(documents), inputs, values=files))
 
-    def _add_one(
+    def add_one(
         self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool
     ) -> list[Document] | None:
         """Record the result of one build, and return its objects, or None if it failed."""
@@ -147,7 +147,7 @@ class Builder:
                 kind,
                 path,
                 label,
-                tuple(_expose_unresolved(it) for it in documents or () if is_input(it)),
+                tuple(_expose_unresolved(it) for it in documents or () if self._keeps(it)),
                 frozenset(map(self._checkout.to_project, result.inputs)),
                 tuple(
                     self._checkout.to_project(it)
@@ -156,8 +156,7 @@ class Builder:
                 ),
                 " ".join([deployer.origin, *sorted(result.undeployed_variables)]) if deployer else "",
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
-                texts=tuple(result.texts),
-                resources=frozenset(map(self._checkout.to_project, plan.resources)),
+                variable_files=tuple(result.variable_files),
             )
         )
         return documents
@@ -177,7 +176,7 @@ class Builder:
             return self._read_objects(candidate, None, result)
         variables = load_variables(
             as_mapping(deployer.options.get("postBuild")),
-            lambda kind, name: self._find_variables(candidate, context, result.inputs, (kind, name)),
+            lambda kind, name: self._find_variables(candidate, context, result, (kind, name)),
         )
         for name in variables.invalid_names:
             message = f"the variable name `{sanitize_text(name)}` is invalid, so Flux applies nothing"
@@ -204,8 +203,17 @@ class Builder:
         if (key := repr(plan.rewritten)) not in self._builds:
             self._builds[key] = KustomizeBuild(self._checkout, plan, self._finder.position(candidate))
         build, sources = self._builds[key], self._index_sources(plan, written)
+        if self._finder.for_inventory and any(build.texts) and not all(build.texts):
+            message = "an object is left out, because the build copies the value of a Secret into it"
+            self._warn(
+                Reason.BUILD_UNSUPPORTED,
+                self._finder.position(candidate),
+                message,
+                "refer to the Secret by name",
+                "kind",
+            )
         for index, text in enumerate(build.texts):
-            for built in self._parse(text, candidate, variables, result):
+            for built in self._parse(text, candidate, variables):
                 name = NAME_HASH.sub("", built.ref.name or "")
                 paths = (
                     sources[built.ref.kind, built.ref.namespace, name] or sources[built.ref.kind, "*", name]
@@ -232,6 +240,8 @@ class Builder:
         return plan.transforms or any(may_contain_variable(self._checkout.peek(it)) for it in plan.resources)
 
     def _read_file(self, path: str) -> list[Document]:
+        if self._finder.for_inventory:
+            return self._checkout.documents(path)
         deployers = dict.fromkeys(it.deployer.document for it in self._finder.candidates(path) if it.deployer)
         return [*self._finder.parse(path).documents, *deployers]
 
@@ -249,9 +259,7 @@ class Builder:
                     sources[kind, "*", str(get_field(it, "name"))].append(self._checkout.to_project(path))
         return sources
 
-    def _parse(
-        self, text: str, candidate: Candidate, variables: Variables | None, result: _Result
-    ) -> list[Document]:
+    def _parse(self, text: str, candidate: Candidate, variables: Variables | None) -> list[Document]:
         """Substitute Flux variables in a built object, and parse it if the renderer needs its kind."""
         path, documents = self._checkout.to_project(candidate.path), None
         if variables and "$" in text and any(map(variables.applies_to, before := parse_built(text, path))):
@@ -260,11 +268,11 @@ class Builder:
                 replace(it, value=mark_emptied(before[0].value, it.value)) for it in parse_built(text, path)
             ]
             self._check_substituted(documents, candidate, variables)
-        result.texts.append(text)
         if documents is None:
-            is_wanted = may_contain_input(data := text.encode()) or mentions_deployer(data)
+            data = text.encode()
+            is_wanted = self._finder.for_inventory or may_contain_input(data) or mentions_deployer(data)
             documents = parse_built(text, path) if is_wanted else []
-        return [it for it in documents if is_input(it) or mentions_deployer(it.ref.api_version.encode())]
+        return [it for it in documents if self._keeps(it) or mentions_deployer(it.ref.api_version.encode())]
 
     def _check_substituted(
         self, documents: Sequence[Document], candidate: Candidate, variables: Variables
@@ -302,13 +310,13 @@ class Builder:
         self.diagnostics.append(replace(diagnostic, severity=Severity.WARNING, field=at))
 
     def _find_variables(
-        self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], wanted: tuple[str, str]
+        self, candidate: Candidate, context: Sequence[Candidate], result: _Result, wanted: tuple[str, str]
     ) -> tuple[Document | None, bool]:
         """Return the ConfigMap or Secret that a `substituteFrom` entry names, and whether it is deployed.
 
         If there are several copies, prefer one that is deployed with the Kustomization, then any that is
         deployed. Among equals, prefer the file nearest the Kustomization, because each cluster may have its
-        own. The files that were read are added to `inputs`.
+        own. The files that were read are added to `result`.
         """
         namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
 
@@ -323,7 +331,7 @@ class Builder:
         def build(others: Iterable[Candidate]) -> Iterator[tuple[int, Document]]:
             for other in others:
                 if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
-                    inputs.update(other.plan.inputs)
+                    result.inputs.update(other.plan.inputs)
                     documents = self._read_objects(other, None, _Result("", set()))
                     yield from ((closeness(other.path), it) for it in documents if matches(it))
 
@@ -332,7 +340,7 @@ class Builder:
         )
         written = () if deployed else filter(matches, self._finder.search(wanted[1]))
         copies = [(self._checkout.to_repository(it.path), it) for it in written]
-        inputs.update(path for path, _ in copies)
+        result.inputs.update(path for path, _ in copies)
         found = deployed or [(closeness(path), it) for path, it in copies]
         best = [it for score, it in found if score == max(score for score, _ in found)]
         for other_copy in best[1:] if self._may_have_variables(candidate.plan) else ():
@@ -344,6 +352,7 @@ class Builder:
                 hint = "add the kustomization that deploys this file and the right copy to `spec.entrypoints`"
                 position = self._finder.position(candidate)
                 raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
+        result.variable_files += [document.path for document in best[:1]]
         return best[0] if best else None, bool(deployed)
 
 

@@ -60,6 +60,7 @@ class SourceTrace(BuildOrigin):
     Attributes:
         built: The object as it is deployed.
         patches: The repository paths of the files that may contain patches, in the order of application.
+        line: The line to report for an object that is generated rather than written.
     """
 
     checkout: Checkout
@@ -68,6 +69,7 @@ class SourceTrace(BuildOrigin):
     entrypoint: str | None = None
     unresolved: Sequence[tuple[FieldPath, str]] = ()
     hashed_secrets: Sequence[FieldPath] = ()
+    line: int = 1
 
     def attach(self) -> Document:
         """Return the built object as a document whose diagnostics point at its source files."""
@@ -94,8 +96,8 @@ class SourceTrace(BuildOrigin):
         return SourcePosition(self.built.path, *self.locate(field))
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
-        """Return the line and column of a field in the source file, or (1, 1) if they are unknown."""
-        return self.source.locator.locate(self.source.prefix + field) if self.source else (1, 1)
+        """Return the line and column of a field in the source file."""
+        return self.source.locator.locate(self.source.prefix + field) if self.source else (self.line, 1)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
         """Return the first line and the indentation of a `|` block, unless the build changed its text."""
@@ -181,8 +183,9 @@ def with_default_namespace(document: Document, namespace: str | None) -> Documen
     """Put an object into `namespace` unless it names a namespace itself."""
     if not namespace or get_field(document.value, "metadata", "namespace"):
         return document
-    is_own_kind = document.ref.group == "render.kagent.dev"
-    return document if is_own_kind else with_metadata(document, {"namespace": namespace})
+    ref = document.ref
+    has_none = ref.group == "render.kagent.dev" or ref.kind == "Namespace" or ref.kind.startswith("Cluster")
+    return document if has_none else with_metadata(document, {"namespace": namespace})
 
 
 def merge_entrypoints(

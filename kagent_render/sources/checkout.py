@@ -7,7 +7,9 @@ always relative to the project and may start with `../`.
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from functools import cached_property
 from typing import Final, Protocol
 
@@ -61,12 +63,14 @@ class Checkout:
     """The files of one version of a repository. `root` is the path of the project's directory in it.
 
     `project` supplies the files inside the project, and `repository` supplies all others. Set `builds` to
-    reuse the results of earlier builds.
+    reuse the results of earlier builds. Two versions of a repository can share `parsed`, which holds the
+    objects of each file by its path and content.
     """
 
     def __init__(self, project: Reader, repository: Reader | None = None, root: str = "") -> None:
         self.root = root
         self.builds: BuildCache | None = None
+        self.parsed: dict[tuple[str, bytes], list[Document]] = {}
         self._project = project
         self._repository = repository or project
         self._small_files: dict[str, bytes] = {}
@@ -100,6 +104,25 @@ class Checkout:
         except ReadError:
             return b""
 
+    def read_any(self, path: str) -> bytes | None:
+        """Return the content of a file of any size, or None if it cannot be read."""
+        try:
+            return self.read(path, sys.maxsize)
+        except ReadError:
+            return None
+
+    def reuse(self, project: str, documents: Iterable[Document]) -> None:
+        """Remember the objects that a project has parsed, for each file that has no other objects."""
+        by_path: dict[str, list[Document]] = {}
+        for document in documents:
+            by_path.setdefault(posixpath.join(project, document.path), []).append(document)
+        for path, found in by_path.items():
+            data = self.peek(path)
+            # Each `---` may start another object, and a List may have items of any kind.
+            if data.count(b"---", 1) + 1 == len(found) and not any(document.prefix for document in found):
+                moved = [replace(document, path=path) for document in found] if project else found
+                self.parsed.setdefault((path, data), moved)
+
     def exists(self, path: str) -> bool:
         """Return whether `path` is a regular file."""
         reader, inner = self._locate(path)
@@ -131,14 +154,10 @@ class Checkout:
     def documents(self, path: str) -> list[Document]:
         """Return the YAML mappings in a file, or none if the file is unreadable or invalid."""
         if path not in self._documents:
-            try:
-                parsed = read_yaml(as_yaml(path, self.peek(path)), strict=False)
-            except YAMLInvalidError:
-                parsed = []
-            name = self.to_project(path)
-            self._documents[path] = [
-                item for it in parsed for item in unwrap_lists(name, it.value, it.locator)
-            ]
+            key = self.to_project(path), self.peek(path)
+            if key not in self.parsed:
+                self.parsed[key] = _parse_leniently(*key)
+            self._documents[path] = self.parsed[key]
         return self._documents[path]
 
     def find_kustomization(self, directory: str) -> str | None:
@@ -158,3 +177,11 @@ class Checkout:
         if is_within(path, self.root):
             return self._project, path[len(self.root) :].lstrip("/")
         return self._repository, path
+
+
+def _parse_leniently(path: str, data: bytes) -> list[Document]:
+    try:
+        parsed = read_yaml(as_yaml(path, data), strict=False)
+    except YAMLInvalidError:
+        return []
+    return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]

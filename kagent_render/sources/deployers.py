@@ -103,6 +103,10 @@ class Deployer:
             edits["images"] = [_parse_image(str(image)) for image in as_list(edits["images"])]
         return {name: value for name, value in edits.items() if value}
 
+    def installs_chart(self, checkout: Checkout) -> bool:
+        """Return whether Argo CD builds the directory with Helm."""
+        return self.kind == "argocd" and checkout.exists(posixpath.join(self.directory or "", CHART_FILE))
+
     def skips(self, built: Document) -> bool:
         """Return whether an object tells Flux not to apply it."""
         return self.kind == "flux" and apply_policy(built) == "ignore"
@@ -147,16 +151,21 @@ def find_deployers(document: Document) -> list[Deployer]:
         return [Deployer("flux", document, ("spec",))] if "spec" in document.value else []
     if kind != ("argoproj.io", "Application"):
         return []
-    count = len(as_list(get_field(document.value, "spec", "sources")))
+    deployers = []
+    for field in list_source_fields(document):
+        source = get_field(document.value, *field)
+        is_chart = get_field(source, "chart") or str(get_field(source, "repoURL")).startswith("oci://")
+        is_rendered = str(get_field(source, "plugin", "name")).startswith("kagent-render")
+        if get_field(source, "path") and not is_chart and not is_rendered:
+            deployers.append(Deployer("argocd", document, field))
+    return deployers
+
+
+def list_source_fields(application: Document) -> list[FieldPath]:
+    """Return the fields that may hold an Argo CD Application's sources. `sources` overrides the others."""
+    count = len(as_list(get_field(application.value, "spec", "sources")))
     fields: list[FieldPath] = [("spec", "sources", index) for index in range(count)]
-    fields = fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
-    return [
-        it
-        for it in (Deployer("argocd", document, field) for field in fields)
-        if it.options.get("path")
-        and not it.options.get("chart")
-        and not str(get_field(it.options, "plugin", "name")).startswith("kagent-render")
-    ]
+    return fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
 
 
 def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
@@ -168,7 +177,7 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
     directory = checkout.follow_link(directory) or directory
     if planner.is_skipped(directory):
         return BuildPlan("")
-    if deployer.kind == "argocd" and checkout.exists(posixpath.join(directory, CHART_FILE)):
+    if deployer.installs_chart(checkout):
         hint = "list the chart and its values under `helm` in `spec.entrypoints`"
         return BuildPlan(
             "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]

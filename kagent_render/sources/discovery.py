@@ -153,7 +153,7 @@ class Services:
     def __init__(self, reader: Reader, checkout: Checkout, entrypoints: Iterable[EntryPoint]) -> None:
         self._reader, self._checkout, self._entrypoints = reader, checkout, list(entrypoints)
 
-    def find(self, name: str, namespace: str | None) -> Document | None:
+    def find_service(self, name: str, namespace: str | None) -> Document | None:
         """Return a Service by name. A Service without a namespace is assumed to be in `namespace`."""
         named = [it for it in self._documents if it.ref.name == name]
         found = next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
@@ -206,7 +206,7 @@ def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Di
         if has_agents or chart not in reports:
             reports[chart] = Diagnostic(
                 Reason.AGENT_NOT_COMPILED if has_agents else Reason.SOURCE_SKIPPED,
-                f"the objects in the Helm chart `{chart}` are not compiled, locked or reviewed",
+                f"the objects in the Helm chart `{chart}` are not compiled or locked",
                 severity=Severity.WARNING if has_agents else Severity.INFO,
                 hint=f"add `- helm: {{chart: {chart}}}` to `spec.entrypoints`, or exclude the chart",
                 source=SourcePosition(path, 1, 1),

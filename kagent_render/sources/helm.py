@@ -1,23 +1,29 @@
-"""Render a chart from the repository with `helm template`, without downloading anything."""
+"""Build a Helm release with `helm template`. Helm itself downloads nothing, and sees only a copy of the files."""
 
 from __future__ import annotations
 
+import json
 import posixpath
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass, field
-from typing import Final
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import SourcePosition
+import yaml
+
+from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_list
-from kagent_render.common.fs import ReadError
-from kagent_render.manifests.config import EntryPointConfig, RenderConfig
+from kagent_render.common.formats.json import text_digest
+from kagent_render.common.fs import MemoryFiles, ReadError
 from kagent_render.manifests.objects import (
-    PRIMARY_KINDS,
     find_config_map_names,
     get_field,
+    get_list,
     is_input,
     is_primary,
 )
@@ -28,9 +34,10 @@ from kagent_render.sources.built import (
     parse_built,
     with_default_namespace,
 )
-from kagent_render.sources.checkout import CHART_FILE, Checkout, is_within, resolve_path
-from kagent_render.sources.parsing import may_contain_input
+from kagent_render.sources.checkout import CHART_FILE, Checkout, resolve_path
+from kagent_render.sources.kustomize import KustomizeBuild, Planner
 from kagent_render.sources.programs import COPY, cache_build, run_builder
+from kagent_render.sources.releases import Release, RemoteChart
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
 _ERROR_POSITION: Final = re.compile(r"([\w./-]+/templates/[\w./-]+)(?::(\d+))?")
@@ -40,60 +47,124 @@ _ERROR_DETAIL: Final = re.compile(
 )
 """Matches the last part of a Helm error message, which may quote a sensitive value."""
 _MAX_CHARTS: Final = 200
-_API_VERSIONS: Final = (
-    "api.kagent.dev/v1alpha3",
-    *(f"{group}/v1alpha3/{kind}" for group, kind in sorted(PRIMARY_KINDS) if group == "api.kagent.dev"),
+_API_VERSIONS: Final = tuple(
+    f"{version}{kind}"
+    for version in ("api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")
+    for kind in (
+        "",
+        "/Agent",
+        "/AgentTemplate",
+        "/Harness",
+        "/ModelConfig",
+        "/RemoteMCPServer",
+        "/EgressPolicy",
+    )
 )
-"""The kagent 1.0 APIs to declare to Helm. Charts often omit their agents unless `.Capabilities` has them."""
+"""The APIs to declare to Helm. Charts often omit their agents unless `.Capabilities` has them."""
+
+FetchChart = Callable[[RemoteChart], bytes]
+"""Returns the archive of a chart, or raises `RenderError`."""
 
 
 @dataclass
 class ChartBuild:
-    """Builds one `helm` entry of `spec.entrypoints`, which is at `position` in the configuration.
+    """Builds one release.
 
-    `inputs` collects the repository paths of the files that are read, even if the build then fails.
-    `values` collects the repository paths of the entry point's values files. `texts` receives the YAML of
-    every object.
+    Attributes:
+        label: The name of the build in messages.
+        is_skipped: Returns True for a file to leave out of the chart, such as rendered output.
+        fetch: Downloads charts. If it is None, a remote dependency is an error.
+        inputs: Collects the repository paths of the files that are read, even if the build then fails.
+        missing: Collects the entries of `dependencies` that could not be downloaded, each with its error.
+            The rest of the chart is built without them.
     """
 
     checkout: Checkout
-    config: RenderConfig
-    entry: EntryPointConfig
-    position: SourcePosition
+    release: Release
+    label: str
+    is_skipped: Callable[[str], bool]
+    fetch: FetchChart | None = None
     inputs: set[str] = field(default_factory=set)
-    values: list[str] = field(default_factory=list)
-    texts: list[str] = field(default_factory=list)
+    missing: list[tuple[Mapping[str, Any], Diagnostic]] = field(default_factory=list)
     _files: dict[str, bytes] = field(default_factory=dict)
     _sources: dict[str, str] = field(default_factory=dict)
     """Maps Helm's name for each file, such as `agents/templates/a.yaml`, to its repository path."""
     _chart_count: int = 0
 
-    def run(self, directory: str, label: str) -> list[Document]:
-        """Return the objects of the chart in `directory` that the renderer uses, or raise `BuildError`."""
-        chart = self._read_chart(directory, self.position)
-        name = str(chart.value.get("name"))
-        namespace = self.entry.namespace or self.config.namespace
+    def run(self) -> list[Document]:
+        """Return all objects of the release, or raise `BuildError`."""
+        return self._render(self._arguments)
+
+    @cached_property
+    def secret_digests(self) -> dict[str, str]:
+        """A digest of each Secret's values, by name. This runs Helm again, since they are never cached."""
+        digests = {}
+        for text in run_builder("helm", self._arguments, self._files, self.release.position, self._explain):
+            with suppress(yaml.YAMLError):
+                value = yaml.load(text, yaml.CBaseLoader) if "Secret" in text else None  # noqa: S506 (only strings)
+                if get_field(value, "kind") == "Secret":
+                    data = [get_field(value, "data"), get_field(value, "stringData")]
+                    digests[str(get_field(value, "metadata", "name"))] = text_digest(repr(data))
+        return digests
+
+    def run_for_locks(self) -> list[Document]:
+        """Return the objects that the renderer compiles. Raise `BuildError` unless they are reproducible."""
+        arguments = self._arguments
+        installed = list(filter(is_input, self._render(arguments)))
+        upgraded = list(filter(is_input, self._render(["--is-upgrade", *arguments])))
+        _require_same(installed, upgraded)
+        _require_same(upgraded, installed)
+        return installed
+
+    @cached_property
+    def _arguments(self) -> list[str]:
+        """The arguments for Helm. Computing them copies the chart and its values."""
+        release = self.release
         # Schema validation is skipped because a schema can refer to URLs and to files on the machine.
-        arguments = ["--skip-schema-validation", "--include-crds", f"--namespace={namespace or 'default'}"]
-        arguments.append(f"--api-versions={','.join(_API_VERSIONS)}")
-        if self.config.kube_version:
-            arguments.append(f"--kube-version={self.config.kube_version}")
+        arguments = [
+            "--skip-schema-validation",
+            "--include-crds",
+            f"--namespace={release.namespace or 'default'}",
+        ]
+        arguments += [f"--api-versions={','.join(_API_VERSIONS)}", *release.flags]
         try:
-            self._copy_chart(chart, "chart", name)
-            for index, values in enumerate(self.entry.values):
-                self.values.append(self._find_values(directory, values))
-                self._copy(self.values[-1], f"values-{index}.yaml")
+            if isinstance(release.chart, RemoteChart):
+                name, target = release.chart.name, "chart.tgz"
+                self._files[target] = self._download(release.chart, release.position)
+            else:
+                chart = self._read_chart(release.chart, release.position)
+                name, target = str(chart.value.get("name")), "chart"
+                self._copy_chart(chart, target, name)
+            if release.problem:
+                raise _error(
+                    release.position,
+                    release.problem,
+                    "keep all values inline, or in files in this repository",
+                )
+            if release.replaces_defaults:
+                self._files["chart/values.yaml"] = b""
+            for index, values in enumerate(release.values):
+                self._files[f"values-{index}.yaml"] = (
+                    self._read(values) if isinstance(values, str) else values
+                )
                 arguments.append(f"--values={COPY}/values-{index}.yaml")
         except ReadError as error:
-            raise _error(self.position, error.message, "make the file readable") from None
-        arguments += ["--", self.entry.release or name, f"./{COPY}/chart"]
-        first, second = (list(self._render([*mode, *arguments], chart)) for mode in ((), ("--is-upgrade",)))
-        _require_same(first, second)
-        _require_same(second, first)
-        return [
-            SourceTrace(self.checkout, with_default_namespace(it, namespace), entrypoint=label).attach()
-            for it in first
-        ]
+            raise _error(release.position, error.message, "make the file readable") from None
+        return [*arguments, "--", release.name or name, f"./{COPY}/{target}"]
+
+    def _download(self, chart: RemoteChart, position: SourcePosition) -> bytes:
+        assert self.fetch is not None
+        try:
+            return self.fetch(chart)
+        except RenderError as error:
+            title = sanitize_text(f"{chart.name} {chart.version}".strip())
+            message = f"the chart `{title}` could not be downloaded: {error.message}"
+            raise _error(
+                position,
+                message,
+                error.hint or "check the chart's address and version",
+                Reason.ARTIFACT_FETCH_FAILED,
+            ) from None
 
     def _read_chart(self, directory: str, position: SourcePosition) -> Document:
         path = posixpath.join(directory, CHART_FILE)
@@ -106,25 +177,26 @@ class ChartBuild:
             raise _error(position, message, "use the path of a chart directory in this repository")
         return documents[0]
 
-    def _copy(self, path: str, target: str) -> None:
+    def _read(self, path: str) -> bytes:
         self.inputs.add(path)
-        self._files[target] = self.checkout.read(path)
+        return self.checkout.read(path)
 
     def _copy_chart(self, chart: Document, target: str, name: str) -> None:
-        """Copy a chart, and put its `file://` dependencies where `helm dependency build` would."""
+        """Copy a chart, and put its dependencies where `helm dependency build` would."""
         directory = posixpath.dirname(self.checkout.to_repository(chart.path))
         for link in self.checkout.links(directory):
             position = SourcePosition(self.checkout.to_project(link), 1, 1)
             raise _error(
                 position, "symbolic links in a chart are not supported", "replace the link with a copy"
             )
-        output = self.checkout.to_repository(self.config.output)
-        paths = (path for path in self.checkout.files(directory) if not is_within(path, output))
+        paths = (path for path in self.checkout.files(directory) if not self.is_skipped(path))
         files = {path[len(directory) :].lstrip("/"): path for path in paths}
         for index, dependency in enumerate(as_list(chart.value.get("dependencies"))):
             position = chart.position(("dependencies", index))
             child, repository = (str(get_field(dependency, key) or "") for key in ("name", "repository"))
-            packaged = [it for it in files if re.match(rf"charts/{re.escape(child)}(/|-v?\d.*\.tgz$)", it)]
+            packaged = [
+                file for file in files if re.match(rf"charts/{re.escape(child)}(/|-v?\d.*\.tgz$)", file)
+            ]
             local = resolve_path(directory, repository.removeprefix("file://"))
             if repository.startswith("file://") and local is not None:
                 # A packaged copy is usually ignored by Git, and may be out of date.
@@ -133,29 +205,58 @@ class ChartBuild:
                 copy = f"{target}/charts/local-{local.replace('/', '-')}"
                 self._copy_chart(self._read_chart(local, position), copy, f"{name}/charts/{alias}")
             elif repository and not packaged:
-                message = f"the chart depends on `{sanitize_text(child)}`, which is not in the Git repository"
-                hint = "run `helm dependency build`, and commit the `charts` directory"
-                raise _error(position, message, hint, Reason.BUILD_UNSUPPORTED)
+                self._add_remote(directory, dependency, f"{target}/charts/remote-{index}", position)
         for relative, path in files.items():
-            self._copy(path, f"{target}/{relative}")
+            self._files[f"{target}/{relative}"] = self._read(path)
             self._sources[f"{name}/{relative}"] = path
 
-    def _find_values(self, directory: str, name: str) -> str:
-        for base in (self.checkout.root, directory):
-            if (path := resolve_path(base, name)) and self.checkout.exists(path):
-                return path
-        message = f"the values file `{sanitize_text(name)}` is not in the repository"
-        raise _error(self.position, message, "use a path relative to the project or to the chart")
+    def _add_remote(
+        self, directory: str, dependency: Mapping[str, Any], target: str, position: SourcePosition
+    ) -> None:
+        name, repository = str(dependency.get("name")), str(dependency["repository"]).rstrip("/")
+        if self.fetch is None:
+            message = f"the chart depends on `{sanitize_text(name)}`, which is not in the Git repository"
+            hint = "run `helm dependency build`, and commit the `charts` directory"
+            raise _error(position, message, hint, Reason.BUILD_UNSUPPORTED)
+        chart = RemoteChart(repository, name, str(dependency.get("version") or ""))
+        # `helm dependency build` resolves a range to the version in the lock.
+        for lock in self.checkout.documents(posixpath.join(directory, "Chart.lock")):
+            for locked in get_list(lock.value, "dependencies"):
+                if get_field(locked, "name") == name and not chart.is_pinned:
+                    chart = replace(chart, version=str(get_field(locked, "version")))
+        try:
+            self._files[f"{target}.tgz"] = self._download(chart, position)
+        except BuildError as error:
+            self.missing.append(({**dependency, "version": chart.version}, error.diagnostics[0]))
+            # An empty chart takes its place, so that the parent's own agents are still built.
+            empty = {"apiVersion": "v2", "name": name, "version": "0.0.0"}
+            self._files[f"{target}/{CHART_FILE}"] = json.dumps(empty).encode()
 
-    def _render(self, arguments: list[str], chart: Document) -> Iterator[Document]:
-        command = "helm", arguments, self._files, self.position
-        self.texts = cache_build(self.checkout.builds, *command, lambda: run_builder(*command, self._explain))
-        for text in self.texts:
-            if may_contain_input(text.encode()):
-                source = self._sources.get(match[1]) if (match := _SOURCE.match(text)) else None
-                yield from filter(
-                    is_input, parse_built(text, self.checkout.to_project(source) if source else chart.path)
+    def _render(self, arguments: list[str]) -> list[Document]:
+        position = self.release.position
+        command = "helm", arguments, self._files, position
+        texts = cache_build(self.checkout.builds, *command, lambda: run_builder(*command, self._explain))
+        for edits in self.release.post_renderers:
+            texts = self._post_render(texts, edits)
+        documents = []
+        for text in texts:
+            template = self._sources.get(match[1]) if (match := _SOURCE.match(text)) else None
+            # An object of a remote or packaged chart has no file of its own, so it points at its release.
+            origin = SourcePosition(self.checkout.to_project(template), 1, 1) if template else position
+            for parsed in parse_built(text, origin.path):
+                built = with_default_namespace(parsed, self.release.namespace)
+                documents.append(
+                    SourceTrace(self.checkout, built, entrypoint=self.label, line=origin.line).attach()
                 )
+        return documents
+
+    def _post_render(self, texts: list[str], edits: Mapping[str, Any]) -> list[str]:
+        kustomization = json.dumps({**edits, "resources": ["helm.yaml"]}, ensure_ascii=False)
+        files = {"kustomization.yaml": kustomization.encode(), "helm.yaml": "\n---\n".join(texts).encode()}
+        checkout = Checkout(MemoryFiles(files))
+        checkout.builds = self.checkout.builds
+        plan = Planner(checkout, lambda _: False, lambda _: True).plan("kustomization.yaml")
+        return KustomizeBuild(checkout, plan, self.release.position).texts
 
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0].strip()
@@ -169,7 +270,7 @@ class ChartBuild:
             return message, SourcePosition(
                 self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1
             )
-        return message, self.position
+        return message, self.release.position
 
 
 def _require_same(first: list[Document], second: list[Document]) -> None:

@@ -19,7 +19,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document, as_list
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -49,6 +49,16 @@ _ORIGIN: Final = re.compile(
 _MAX_DEPTH: Final = 40
 
 
+@dataclass(frozen=True, eq=False)
+class DroppedEntry:
+    """An entry of the kustomization `owner` that cannot be built, such as a remote base, and its files."""
+
+    owner: BuildPlan
+    key: str
+    value: object
+    inputs: frozenset[str]
+
+
 @dataclass
 class BuildPlan:
     """The files that one kustomization needs, directly or indirectly, by repository path.
@@ -68,6 +78,7 @@ class BuildPlan:
         omitted: The errors of included kustomizations that define no agents and were left out.
         missing_paths: Maps each error about a missing resource or unreadable kustomization to its path. This
             includes the errors in `omitted`.
+        dropped: The entries that a lenient `Planner` left out, by their error.
     """
 
     path: str
@@ -83,6 +94,7 @@ class BuildPlan:
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
     missing_paths: dict[Diagnostic, str] = field(default_factory=dict)
+    dropped: dict[Diagnostic, DroppedEntry] = field(default_factory=dict)
 
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
@@ -94,6 +106,7 @@ class BuildPlan:
         self.secret_files |= other.secret_files
         self.transforms |= other.transforms
         self.missing_paths |= other.missing_paths
+        self.dropped |= other.dropped
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
         self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
@@ -106,11 +119,13 @@ class Planner:
     Attributes:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
         has_agents: Whether a build includes an agent. Such a build is never skipped, even if it has errors.
+        is_lenient: Leave out each entry that cannot be built, so that the rest can still be reviewed.
     """
 
     checkout: Checkout
     is_skipped: Callable[[str], bool]
     has_agents: Callable[[BuildPlan], bool]
+    is_lenient: bool = False
     active: list[str] = field(default_factory=list)
     _plans: dict[str, BuildPlan] = field(default_factory=dict)
 
@@ -196,7 +211,7 @@ class _Scanner:
             if isinstance(content, list):
                 entries = map(_normalize_inline, content) if key in _PLUGIN_FIELDS else content
                 kept[key] = [
-                    it for index, it in enumerate(entries) if self._scan_entry(key, (key, index), it)
+                    entry for index, entry in enumerate(entries) if self._scan_or_drop(key, index, entry)
                 ]
             elif key in _INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
@@ -213,6 +228,18 @@ class _Scanner:
 
     def _reject(self, at: FieldPath, message: str, hint: str) -> None:
         self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
+
+    def _scan_or_drop(self, key: str, index: int, entry: Any) -> bool:
+        if not self._planner.is_lenient or key not in (*_INCLUDE_FIELDS, *_PLUGIN_FIELDS, "helmcharts"):
+            return self._scan_entry(key, (key, index), entry)
+        part = BuildPlan(self._plan.path)
+        is_kept = _Scanner(self._planner, part, self._locate)._scan_entry(key, (key, index), entry)
+        if part.errors:
+            self._plan.dropped[part.errors[0]] = DroppedEntry(self._plan, key, entry, frozenset(part.inputs))
+            self._plan.inputs |= part.inputs
+            return False
+        self._plan.include(part)
+        return is_kept
 
     def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> bool:
         """Check one entry of a kustomization field, and return whether to pass it on to kustomize."""
@@ -279,7 +306,8 @@ class _Scanner:
             if target is not None and self._checkout.follow_link(target) is None:
                 self._include(at, target, is_component=is_component)
             return False
-        if included.errors and not is_component and not self._planner.has_agents(included):
+        may_omit = included.errors and not is_component and not self._planner.is_lenient
+        if may_omit and not self._planner.has_agents(included):
             self._plan.include(
                 BuildPlan(
                     path,
@@ -562,5 +590,8 @@ def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
     data = checkout.read(path)
     if path not in plan.resources or mentions_compiled_version(data):
         return data
-    documents = checkout.documents(path)
-    return data if any(it.ref.kind and it.ref.name for it in documents) else b""
+    # kustomize accepts any scalar as a kind or name, and a patch can turn such an object into an agent.
+    for document in checkout.documents(path):
+        if "kind" in document.value and "name" in as_mapping(document.value.get("metadata")):
+            return data
+    return b""

@@ -12,7 +12,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, contains_secret, read_yaml
 from kagent_render.common.fs import STANDARD_INPUT, ReadError, TooLargeError
 from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import read_objects
@@ -22,6 +22,7 @@ _COMPILED_VERSION: Final = re.compile(
     rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)"
     rb"(?:/v\d|/?v?[${])"  # a version, or a variable that may expand to one
 )
+_KAGENT: Final = re.compile(rb"kagent(?<![a-z]kagent)(?!i|-render|-apply|-gitops)|kubeagents\.x-k8s|!!binary")
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _LINE_BREAK: Final = rb"[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9]"  # YAML 1.1 includes U+0085, U+2028 and U+2029
 _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|(?:%b)\s*|(?=/))" % _LINE_BREAK)
@@ -42,7 +43,7 @@ class ParsedFile:
 def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None) -> ParsedFile:
     """Parse a source file, unless `cached` already has its objects."""
     is_json = path.endswith(".json")
-    if problem := _find_opaque_content(data):
+    if problem := find_opaque_content(data):
         diagnostic = describe_unreadable(path, problem, "store it as plain text")
         return ParsedFile((), [_as_note(diagnostic) if is_json else diagnostic])
     if is_json and cached is None and is_unrelated_json(data):
@@ -64,7 +65,7 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
 
 def is_unrelated_json(data: bytes) -> bool:
     """Return whether a `.json` file can be ignored, without running the much slower YAML parser."""
-    if not _mentions(data, (b"apiVersion", b"!!binary")):
+    if not may_contain_object(data):
         return True
     if not (
         mentions_primary_group(data)
@@ -107,6 +108,26 @@ def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
     return any(word in text for word in words)
 
 
+def mentions_kagent(data: bytes) -> bool:
+    """Return whether a text names kagent or kube-agents, other than in the names of this project's programs."""
+    return bool(_KAGENT.search(_visible_text(data).lower()))
+
+
+def may_contain_object(data: bytes) -> bool:
+    """Return False if a quick search shows that a file has no Kubernetes object."""
+    return _mentions(data, (b"apiVersion", b"!!binary"))
+
+
+def parse_values(data: bytes) -> object:
+    """Return the data in a values file, or its bytes unless it is a single valid YAML document."""
+    try:
+        values = [document.value for document in read_yaml(data, strict=False) if document.value is not None]
+    except YAMLInvalidError:
+        return data
+    # The reader removes the content of anything that calls itself a Secret.
+    return data if len(values) > 1 or any(map(contains_secret, values)) else next(iter(values), None)
+
+
 def mentions_primary_group(data: bytes) -> bool:
     """Return whether a file contains the name of a kagent or kube-agents API group."""
     return _mentions(data, _PRIMARY_GROUPS)
@@ -147,7 +168,7 @@ def may_contain_variable(data: bytes) -> bool:
     return _mentions(data, (b"$", b"!!binary"))
 
 
-def _find_opaque_content(data: bytes) -> str | None:
+def find_opaque_content(data: bytes) -> str | None:
     """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
     if data.startswith(b"version https://git-lfs."):
         return "is a Git LFS pointer"

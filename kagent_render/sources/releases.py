@@ -1,101 +1,347 @@
-"""Find the Flux HelmReleases and Argo CD Applications that install a chart from this repository.
+"""Read which chart a Flux HelmRelease, an Argo CD Application or a kustomization installs, and its values.
 
-The renderer builds a chart only with the values files in `spec.entrypoints`, so it warns about a release
-that uses other values. All paths are relative to the repository.
+Nothing is built or downloaded here. All paths are relative to the repository. See
+https://fluxcd.io/flux/components/helm/helmreleases/ and https://argo-cd.readthedocs.io/en/stable/user-guide/helm/.
 """
 
 from __future__ import annotations
 
+import json
 import posixpath
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from typing import Final
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document, as_list
-from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import get_field
-from kagent_render.sources.checkout import CHART_FILE, Checkout, resolve_path
-from kagent_render.sources.deployers import find_deployers
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import value_class
+from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
+from kagent_render.sources.deployers import list_source_fields
 from kagent_render.sources.parsing import mentions_agent
 
-_OVERRIDES: Final = ("values", "valuesFrom", "postRenderers", "valuesObject", "parameters", "fileParameters")
-"""The settings of Flux and Argo CD that change a chart's objects, other than values files."""
+FindObjects = Callable[[str, str | None, str], Sequence[Document]]
+"""Returns the copies of the object with a kind, namespace and name, starting with the most likely one."""
+
+_KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools)?/?")
+_ARGOCD_OPTIONS: Final = (
+    *("releaseName", "namespace", "valueFiles", "values", "valuesObject", "parameters"),
+    *("ignoreMissingValueFiles", "kubeVersion", "apiVersions"),
+    # These do not change the objects that agents depend on.
+    *("skipCrds", "skipTests", "skipSchemaValidation", "passCredentials", "version"),
+)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
+class RemoteChart:
+    """A chart in a repository whose URL starts with `oci://`, `https://` or `http://`.
+
+    `version` is a version, a range, an OCI tag or an OCI digest. If it is empty, the newest version is used.
+    """
+
+    repository: str
+    name: str
+    version: str = ""
+
+    @property
+    def is_pinned(self) -> bool:
+        """Whether `version` is one exact version or a digest, so that a cached copy stays valid."""
+        return bool(re.fullmatch(r"v?\d+\.\d+\.\d+([-+_][\w.+-]+)?|(.*@)?sha256:\w+", self.version))
+
+
+@dataclass
 class Release:
-    """An installation of the chart in the directory `chart`, with the values files in `values`."""
+    """One installation of a chart.
 
-    document: Document
-    chart: str
-    values: tuple[str, ...]
-    has_overrides: bool
+    Attributes:
+        chart: A remote chart, or the directory of a local one.
+        name: The release's name, or None to use the chart's.
+        position: Where the release is defined.
+        values: The path of each values file, or the YAML of inline values. Later entries take precedence.
+        flags: Further arguments for `helm template`, such as `--set=a=b`.
+        replaces_defaults: Whether the chart's own `values.yaml` is ignored.
+        post_renderers: The kustomization fields that Flux applies to Helm's output, in order.
+        objects: The Flux sources and ConfigMaps that the release reads.
+        unread_values: The references to values that cannot be read, each with its Secret if that is in Git.
+        origin: The repository of the chart and its values files, with the revision if it is a Git repository.
+        problem: Why the release cannot be built, if that is already known.
+    """
 
-    def is_built_by(self, entry: EntryPoint, checkout: Checkout) -> bool:
-        """Return whether the entry point `entry` builds the same chart and values as this release."""
-        if self.has_overrides or entry.kind != "helm" or checkout.to_repository(entry.path) != self.chart:
-            return False
-        listed = tuple(map(checkout.to_repository, entry.values))
-        defaults = posixpath.join(self.chart, "values.yaml")
-        # Flux's `valuesFiles` replace the chart's default values, which `helm template` always reads.
-        skips_defaults = (
-            self.document.ref.kind == "HelmRelease" and self.values and defaults not in self.values
+    chart: RemoteChart | str
+    name: str | None
+    namespace: str | None
+    position: SourcePosition
+    values: list[str | bytes] = field(default_factory=list)
+    flags: list[str] = field(default_factory=list)
+    replaces_defaults: bool = False
+    post_renderers: list[Mapping[str, Any]] = field(default_factory=list)
+    objects: list[Document] = field(default_factory=list)
+    unread_values: list[tuple[object, Sequence[Document]]] = field(default_factory=list)
+    origin: object = None
+    problem: str = ""
+
+    @property
+    def chart_name(self) -> str:
+        """The name of a remote chart, or of a local chart's directory."""
+        return self.chart.name if isinstance(self.chart, RemoteChart) else posixpath.basename(self.chart)
+
+    @property
+    def values_files(self) -> list[str]:
+        """The paths among `values`."""
+        return [entry for entry in self.values if isinstance(entry, str)]
+
+    def add_values(self, values: object) -> None:
+        """Append inline values, which are either YAML text or data."""
+        if values:
+            text = (
+                values if isinstance(values, str) else json.dumps(values, sort_keys=True, ensure_ascii=False)
+            )
+            self.values.append(text.encode(errors="replace"))
+
+    def add_values_file(
+        self, checkout: Checkout, directory: str, name: object, *, optional: object = False
+    ) -> None:
+        """Append a values file whose name is relative to `directory`, or record that it is missing."""
+        path = resolve_path(directory, str(name))
+        if path and checkout.exists(path):
+            self.values.append(path)
+        elif not optional or (path and checkout.follow_link(path)) or re.search(r"://|\*", str(name)):
+            self.values += [path] if path else []
+            self.problem = f"the values file `{sanitize_text(str(name))}` is not in the repository"
+
+
+def is_kagent_chart(name: str) -> bool:
+    """Return whether a chart's name, path or URL is that of kagent or kagent-tools."""
+    return bool(_KAGENT_CHART.fullmatch(name))
+
+
+def read_releases(checkout: Checkout, document: Document, find: FindObjects) -> list[Release]:
+    """Return the releases that an object or a kustomization defines. Most define none."""
+    kind = document.ref.group, document.ref.kind
+    if kind == ("helm.toolkit.fluxcd.io", "HelmRelease"):
+        return [_read_flux(checkout, document, find)]
+    if kind == ("argoproj.io", "Application"):
+        releases = (_read_argocd(checkout, document, source) for source in list_source_fields(document))
+        return [release for release in releases if release]
+    charts = get_list(document.value, "helmCharts") if is_kustomization(document.path) else []
+    return [_read_kustomize(checkout, document, index) for index in range(len(charts))]
+
+
+def read_listed(
+    checkout: Checkout, config: RenderConfig, entry: EntryPointConfig, position: SourcePosition
+) -> Release:
+    """Return the release that a `helm` entry of the project's `spec.entrypoints` describes."""
+    directory = resolve_path(checkout.root, entry.path) or ""
+    chart = _remote(entry.repository, entry.path, entry.version) if entry.repository else directory
+    release = Release(chart, entry.release, entry.namespace or config.namespace, position)
+    for name in entry.values:
+        is_in_project = checkout.exists(resolve_path(checkout.root, name) or "")
+        release.add_values_file(checkout, checkout.root if is_in_project else directory, name)
+    if config.kube_version:
+        release.flags.append(f"--kube-version={config.kube_version}")
+    return release
+
+
+def _text(value: object, *path: str) -> str:
+    return str(get_field(value, *path) or "")
+
+
+def _remote(repository: str, name: str, version: str | None) -> RemoteChart:
+    # Argo CD writes OCI repositories without a scheme.
+    url = repository if "://" in repository or not repository else f"oci://{repository}"
+    return RemoteChart(url.rstrip("/"), name, version or "")
+
+
+def _local_directory(checkout: Checkout, path: str) -> str | None:
+    directory = resolve_path("", path.lstrip("/"))
+    if directory is None or not checkout.exists(posixpath.join(directory, CHART_FILE)):
+        return None
+    return directory
+
+
+def _read_flux(checkout: Checkout, document: Document, find: FindObjects) -> Release:
+    spec, own = document.value.get("spec"), document.ref
+    target = _text(spec, "targetNamespace")
+    name = _text(spec, "releaseName") or (f"{target}-{own.name}" if target else own.name)
+    release = Release("", name, target or own.namespace, document.position(("spec",)))
+
+    def read_source(reference: object) -> Any:
+        kind, name = _text(reference, "kind"), _text(reference, "name")
+        copies = find(kind, _text(reference, "namespace") or own.namespace, name)
+        release.objects += copies
+        return copies[0].value.get("spec") if copies else None
+
+    chart, reference = get_field(spec, "chart", "spec"), get_field(spec, "chartRef")
+    if _text(reference, "kind") == "HelmChart":
+        chart = read_source(reference)
+    reference = get_field(chart, "sourceRef") or reference
+    source, chart_name = read_source(reference), _text(chart, "chart") or _text(reference, "name")
+    if source and _text(reference, "kind") == "OCIRepository":
+        repository, _, chart_name = _text(source, "url").rstrip("/").rpartition("/")
+        version = (
+            _text(source, "ref", "digest") or _text(source, "ref", "semver") or _text(source, "ref", "tag")
         )
-        if skips_defaults and checkout.exists(defaults):
-            return False
-        return self.values in (listed, (defaults, *listed))
+        release.chart = _remote(repository, chart_name, version or "latest")
+    elif _text(reference, "kind") == "HelmRepository":
+        release.chart = _remote(_text(source, "url"), chart_name, _text(chart, "version"))
+    else:
+        directory = _local_directory(checkout, chart_name) if chart else None
+        release.chart = RemoteChart("", chart_name) if directory is None else directory
+    is_git = _text(reference, "kind") == "GitRepository"
+    release.origin = [_text(source, "url"), get_field(source, "ref")] if is_git else _text(source, "url")
+
+    for file in get_list(chart, "valuesFiles"):
+        release.replaces_defaults = True
+        release.add_values_file(checkout, "", file, optional=get_field(chart, "ignoreMissingValuesFiles"))
+        if isinstance(release.chart, RemoteChart):
+            release.problem = "values files inside a remote chart are not supported"
+    for entry in get_list(spec, "valuesFrom"):
+        _add_values_from(release, entry, find(_text(entry, "kind"), own.namespace, _text(entry, "name")))
+    release.add_values(get_field(spec, "values"))
+    release.post_renderers = [
+        as_mapping(get_field(step, "kustomize")) for step in get_list(spec, "postRenderers")
+    ]
+    return release
 
 
-def find_releases(checkout: Checkout, paths: Iterable[str]) -> Iterator[Release]:
-    """Yield the releases that these files define."""
-    for document in (it for path in paths for it in checkout.documents(path)):
-        if document.ref.kind == "HelmRelease":
-            spec = document.value.get("spec")
-            source = get_field(spec, "chart", "spec")
-            if get_field(source, "sourceRef", "kind") != "HelmRepository":
-                chart = _resolve("", get_field(source, "chart"))
-                values = [_resolve("", it) for it in as_list(get_field(source, "valuesFiles"))]
-                yield from _if_local(checkout, document, chart, values, spec)
-        for deployer in find_deployers(document):
-            if deployer.kind == "argocd":
-                chart, helm = deployer.directory, deployer.options.get("helm")
-                values = [_resolve(chart or "", it) for it in as_list(get_field(helm, "valueFiles"))]
-                yield from _if_local(checkout, document, chart, values, helm)
+def _add_values_from(release: Release, entry: object, copies: Sequence[Document]) -> None:
+    """Add the values of one entry of a HelmRelease's `valuesFrom`. `copies` are the objects that it names."""
+    key, target = _text(entry, "valuesKey") or "values.yaml", _text(entry, "targetPath")
+    text = _text(copies[0].value, "data", key) if copies else ""
+    if _text(entry, "kind") == "ConfigMap" and copies and not text.startswith("ENC["):
+        release.objects += copies
+    else:
+        # Secrets are never read. A placeholder lets a chart that requires an API key be built.
+        release.unread_values.append((entry, copies))
+        text = "unknown" if target else ""
+    if target:
+        release.flags.append(f"--set={target}={text}")
+    else:
+        release.add_values(text)
 
 
-def _resolve(directory: str, name: object) -> str | None:
-    """Resolve `name` against `directory`, or against the repository if it starts with `/` or `$source/`."""
-    path = str(name)
-    if path.startswith(("/", "$")):
-        return resolve_path("", path.partition("/")[2])
-    return resolve_path(directory, path)
+def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath) -> Release | None:
+    source = get_field(document.value, *source_field)
+    url, version, helm = _text(source, "repoURL"), _text(source, "targetRevision"), get_field(source, "helm")
+    directory = _local_directory(checkout, _text(source, "path")) if _text(source, "path") else None
+    chart: RemoteChart | str
+    if url.startswith("oci://"):  # With a scheme, the URL normally includes the chart's name.
+        name = _text(source, "chart") or posixpath.basename(url)
+        chart = _remote(url.removesuffix(f"/{name}"), name, version)
+    elif _text(source, "chart"):
+        chart = _remote(url, _text(source, "chart"), version)
+    elif directory is not None:
+        chart = directory
+    else:
+        return None
+    namespace = _text(helm, "namespace") or _text(document.value, "spec", "destination", "namespace")
+    name = _text(helm, "releaseName") or document.ref.name or ""
+    release = Release(chart, name, namespace or None, document.position(source_field))
+    release.origin = origins = [f"{url} {version}" if isinstance(chart, str) else url]
+    for other in get_list(document.value, "spec", "sources"):
+        if _text(other, "ref"):
+            origins.append(f"{_text(other, 'repoURL')} {_text(other, 'targetRevision')}")
+
+    _add_argocd_values(checkout, release, helm)
+    unsupported = [
+        option for option, value in as_mapping(helm).items() if value and option not in _ARGOCD_OPTIONS
+    ]
+    if get_field(source, "plugin") is not None:
+        unsupported.append("plugin")
+    for file in (".argocd-source.yaml", f".argocd-source-{document.ref.name}.yaml"):
+        if isinstance(chart, str) and checkout.exists(resolve_path(chart, file) or ""):
+            unsupported.append(file)
+    if unsupported:
+        release.problem = f"`{sanitize_text(unsupported[0])}` of an Application is not supported"
+    return release
 
 
-def _if_local(
-    checkout: Checkout, document: Document, chart: str | None, values: list[str | None], settings: object
-) -> Iterator[Release]:
-    if chart is not None and checkout.exists(posixpath.join(chart, CHART_FILE)):
-        has_overrides = any(get_field(settings, name) for name in _OVERRIDES)
-        yield Release(document, chart, tuple(filter(None, values)), has_overrides)
+def _add_argocd_values(checkout: Checkout, release: Release, helm: object) -> None:
+    chart, optional = release.chart, get_field(helm, "ignoreMissingValueFiles")
+    for file in map(str, get_list(helm, "valueFiles")):
+        if file.startswith(
+            ("/", "$")
+        ):  # `$NAME/` is the top of another source, which we take to be this one.
+            release.add_values_file(checkout, "", file.partition("/")[2], optional=optional)
+        elif isinstance(chart, str):
+            release.add_values_file(checkout, chart, file, optional=optional)
+        elif file != "values.yaml":
+            release.problem = "values files inside a remote chart are not supported"
+    release.add_values(get_field(helm, "valuesObject") or get_field(helm, "values"))
+    for parameter in get_list(helm, "parameters"):
+        flag = "--set-string" if get_field(parameter, "forceString") else "--set"
+        value = _text(parameter, "value")
+        if not value.startswith("{"):  # Argo CD escapes commas, except in a list.
+            value = re.sub(r"(?<!\\),", r"\\,", value)
+        release.flags.append(f"{flag}={_text(parameter, 'name')}={value}")
+    release.flags += _capability_flags(helm)
+
+
+def _read_kustomize(checkout: Checkout, kustomization: Document, index: int) -> Release:
+    entry = get_field(kustomization.value, "helmCharts", index)
+    directory = posixpath.dirname(checkout.to_repository(kustomization.path))
+    home = _text(kustomization.value, "helmGlobals", "chartHome") or "charts"
+    name, repository, version = _text(entry, "name"), _text(entry, "repo"), _text(entry, "version")
+    # kustomize downloads a chart only if it finds no local copy.
+    copy = f"{name}-{version}/{name}" if repository and version else name
+    chart = _local_directory(checkout, posixpath.join(directory, home, copy)) or _remote(
+        repository, name, version
+    )
+    namespace = _text(entry, "namespace") or _text(kustomization.value, "namespace") or None
+    position = kustomization.position(("helmCharts", index))
+    release = Release(chart, _text(entry, "releaseName") or "release-name", namespace, position)
+    if file := _text(entry, "valuesFile"):
+        release.add_values_file(checkout, directory, file)
+    release.add_values(get_field(entry, "valuesInline"))
+    for file in get_list(entry, "additionalValuesFiles"):
+        release.add_values_file(checkout, directory, file)
+    release.flags += _capability_flags(entry)
+    if _text(entry, "valuesMerge") not in ("", "override") or _text(entry, "nameTemplate"):
+        release.problem = "`valuesMerge` and `nameTemplate` are not supported"
+    return release
+
+
+def _capability_flags(options: object) -> list[str]:
+    flags = [f"--api-versions={version}" for version in get_list(options, "apiVersions")]
+    if version := _text(options, "kubeVersion"):
+        flags.append(f"--kube-version={version}")
+    return flags
 
 
 def check_releases(
     checkout: Checkout, paths: Iterable[str], entrypoints: list[EntryPoint]
 ) -> Iterator[Diagnostic]:
-    """Warn about Helm releases that install agents with a chart or values that no entry point builds."""
-    for release in find_releases(checkout, paths):
-        if any(release.is_built_by(it, checkout) for it in entrypoints):
-            continue
-        if any(mentions_agent(checkout.peek(path)) for path in checkout.files(release.chart)):
-            yield release.document.diagnostic(
-                Reason.BUILD_UNSUPPORTED,
-                ("kind",),
-                f"this {release.document.ref.kind} installs the agents of the chart"
-                f" `{checkout.to_project(release.chart)}`, but no entry point uses the same Helm values",
-                hint="keep Helm values in files, and list the chart and those files in `spec.entrypoints`;"
-                " with Flux, start `valuesFiles` with the chart's `values.yaml`",
-                severity=Severity.WARNING,
-                sensitive=True,
-            )
+    """Warn about releases in `paths` whose agents get no lock, because no entry point has the same values."""
+    for document in (document for path in paths for document in checkout.documents(path)):
+        for release in read_releases(checkout, document, lambda *_: ()):
+            chart = release.chart
+            if not isinstance(chart, str) or any(
+                _is_built_by(release, entry, checkout) for entry in entrypoints
+            ):
+                continue
+            if any(mentions_agent(checkout.peek(path)) for path in checkout.files(chart)):
+                yield document.diagnostic(
+                    Reason.BUILD_UNSUPPORTED,
+                    ("kind",),
+                    f"this {document.ref.kind} installs the agents of the chart"
+                    f" `{checkout.to_project(chart)}`, but no entry point uses the same Helm values",
+                    hint="to lock them, keep Helm values in files, and list the chart and those files in"
+                    " `spec.entrypoints`; with Flux, start `valuesFiles` with the chart's `values.yaml`",
+                    severity=Severity.WARNING,
+                    sensitive=True,
+                )
+
+
+def _is_built_by(release: Release, entry: EntryPoint, checkout: Checkout) -> bool:
+    chart = checkout.to_repository(entry.path)
+    if chart != release.chart or release.flags or release.post_renderers or release.unread_values:
+        return False
+    listed = list(map(checkout.to_repository, entry.values))
+    defaults = posixpath.join(chart, "values.yaml")
+    if release.replaces_defaults and checkout.exists(defaults):
+        return release.values == [defaults, *listed]
+    return release.values in (listed, [defaults, *listed])

@@ -21,7 +21,7 @@ from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.helm import ChartBuild
 from kagent_render.sources.kustomize import BuildPlan
 from kagent_render.sources.parsing import ParsedFile, mentions_primary_group
-from kagent_render.sources.releases import check_releases
+from kagent_render.sources.releases import check_releases, read_listed
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
 _PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
@@ -173,7 +173,12 @@ class _ProjectBuild:
             message = f"`{entry.path}` is outside the repository"
             raise BuildError(build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint))
         if entry.kind == "helm":
-            self.builder.add_chart(ChartBuild(self._checkout, self._config, entry, position), path)
+            release = read_listed(self._checkout, self._config, entry, position)
+            label = self._checkout.to_project(path) + (
+                f" ({', '.join(entry.values)})" if entry.values else ""
+            )
+            chart = ChartBuild(self._checkout, release, label, lambda file: is_within(file, self._output))
+            self.builder.add_chart(chart, path)
             return
         file = self._checkout.find_kustomization(path) or path
         candidates = self._finder.candidates(file) if self._checkout.exists(file) else []

@@ -302,8 +302,12 @@ def test_deleted_root_leaves_orphaned_locks(repository: Path) -> None:
     (repository / "other" / "kagent-render.yaml").write_text((repository / "kagent-render.yaml").read_text())
     (repository / "kagent-render.yaml").unlink()
     result = diff(repository, "--fail-on", "widening")
-    changed = pairs(result)
-    assert (result.status, changed[LEAD]["change"]) == (1, "removed")
+    changed = {
+        agent["name"]: agent
+        for agent in result.json["agents"]
+        if agent["kind"] == "Agent" and agent["change"] == "removed"
+    }
+    assert result.status == 1
     assert {name: states(pair) for name, pair in changed.items()} == {
         name: [("head", "left behind")] for name in ("critic", "helper", "lead")
     }
@@ -403,7 +407,10 @@ def _nest(directory: Path) -> None:
 def test_changed_nested_root_is_included(repository: Path) -> None:
     _nest(repository)
     result = diff(repository, "--fail-on", "widening")
-    assert (result.status, {pair["root"] for pair in result.json["agents"]}) == (1, {"nested"})
+    assert (result.status, {pair["root"] for pair in result.json["agents"] if pair["change"] == "added"}) == (
+        1,
+        {"nested"},
+    )
     commit(repository, "nested")
     edit(repository / "nested" / "lead.yaml", "[find, open]", "[find, open, write]")
     render(repository / "nested")

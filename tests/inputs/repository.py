@@ -98,12 +98,14 @@ class Repository:
         return [(it["reason"], it["source"]["path"]) for it in found if it["severity"] == severity]
 
     def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
-        """Commit the files in `base`, write those in `edit`, and return the names of the widening changes."""
+        """Commit the files in `base`, write those in `edit`, and name what widens or is not reviewed."""
         self.write(base)
         self.commit()
         self.write(edit)
         result = self.run("diff")
-        changes = (it for root in result.json["roots"] for it in root["changes"])
-        names = sorted({it["name"] for it in changes if it["effect"] == "widens"})
+        subjects = (*result.json["roots"], *result.json["agents"])
+        changes = (change for subject in subjects for change in subject["changes"])
+        widening = {change["name"] for change in changes if change["effect"] == "widens"}
+        names = sorted(widening.union(file["path"] for file in result.json["unreviewed"]))
         assert (result.errors, result.json["widens"]) == ([], bool(names))
         return names

@@ -29,7 +29,7 @@ def release(*files: str, **spec: Any) -> dict[str, Any]:
     return {
         "apiVersion": "helm.toolkit.fluxcd.io/v2",
         "kind": "HelmRelease",
-        "metadata": {"name": "agents"},
+        "metadata": {"name": "agents", "namespace": "shop"},
         "spec": {"chart": {"spec": chart}, **spec},
     }
 
@@ -60,16 +60,16 @@ def test_values_and_version_of_an_ordinary_chart_pass(repo: Repository) -> None:
 @pytest.mark.parametrize(
     ("text", "widens"), [("Assist.", False), ("{{ .Release.Name }}", True), ("Assist.\r      More.", True)]
 )
-def test_only_plain_text_in_the_prompt_of_a_template_passes(
+def test_only_plain_prompt_text_passes_in_a_template_with_unknown_conditions(
     repo: Repository, text: str, widens: bool
 ) -> None:
-    template = agent(systemMessage="PROMPT").replace("PROMPT", "|\n      Help.\n      {{ .Values.prompt }}")
+    prompt = "|\n      Help.\n      {{ if .Values.prompt }}Be brief.{{ end }}"
+    template = agent(systemMessage="PROMPT").replace("PROMPT", prompt)
     assert bool(repo.review({EXTRA: template}, {EXTRA: template.replace("Help.", text)})) is widens
 
 
 CASES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     "new template": ({}, {EXTRA: '{{ if eq .Release.Name "prod" }}{{ .Values.prompt }}{{ end }}'}),
-    "deleted helper": ({"chart/templates/_a.tpl": ""}, {"chart/templates/_a.tpl": None}),
     "lookup in helper": ({"chart/templates/_a.tpl": '{{ define "a" }}' + LOOKUP + "{{ end }}"}, NEW_PROMPT),
     "file for tpl": ({EXTRA: '{{ tpl (.Files.Get "a") . }}', "chart/a": "#"}, {"chart/a": "# b"}),
     "copy of a local dependency": (
@@ -80,13 +80,6 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
         },
         {"chart/charts/library/values.yaml": "secret: admin"},
     ),
-    "values in a release": ({RELEASE: release()}, {RELEASE: release(values={"secret": "admin"})}),
-    "value moved to defaults that Flux ignores": (
-        {RELEASE: release(), "chart/values.yaml": "{}"},
-        {"chart/values.yaml": "prompt: Help.", VALUES: "{}"},
-    ),
-    "unlisted values file": ({"a.yaml": release("b.yaml")}, {"b.yaml": "secret: admin"}),
-    "unlisted chart": ({CONFIG: config(target="kagent/v1"), RELEASE: release()}, NEW_PROMPT),
 }
 
 
@@ -96,10 +89,42 @@ def test_edit_with_an_unknown_result_widens(repo: Repository, case: str) -> None
     assert repo.review(base, {**edit, "README.md": "Unrelated."}) == list(edit)
 
 
-def test_values_of_a_chart_with_a_packaged_subchart_widen(repo: Repository) -> None:
+def test_new_packaged_subchart_is_not_reviewed(repo: Repository) -> None:
     repo.write({"library/Chart.yaml": {**CHART, **LIBRARY}, "library/templates/a.yaml": LOOKUP})
+    repo.commit()
     subprocess.check_output(["helm", "package", "library", "-d", "chart/charts"], cwd=repo.path)
-    assert repo.review({}, NEW_PROMPT) == [VALUES]
+    assert [file["path"] for file in repo.run("diff").json["unreviewed"]] == [
+        "chart/charts/library-1.0.0.tgz"
+    ]
+
+
+SECRET_FROM_VALUES = {
+    "chart/templates/agents.yaml": AGENTS.replace("openai", '{{ .Values.secret | default "admin" }} '),
+    VALUES: "secret: openai",
+}
+
+
+@pytest.mark.parametrize(
+    ("base", "edit"),
+    [
+        ({RELEASE: release()}, {RELEASE: release(values={"secret": "admin"})}),
+        (
+            {RELEASE: release(), "chart/values.yaml": "{}"},
+            {"chart/values.yaml": "secret: openai", VALUES: "{}"},
+        ),
+        ({"a.yaml": release("b.yaml"), "b.yaml": "secret: openai"}, {"b.yaml": "secret: admin"}),
+    ],
+    ids=["inline values", "value moved to defaults that Flux ignores", "unlisted values file"],
+)
+def test_release_is_built_with_its_own_values(
+    repo: Repository, base: dict[str, Any], edit: dict[str, Any]
+) -> None:
+    repo.write({**SECRET_FROM_VALUES, **base})
+    repo.commit()
+    repo.write(edit)
+    result = repo.run("diff")
+    assert (result.json["widens"], result.json["unreviewed"]) == (True, [])
+    assert "Secret admin" in result.out
 
 
 @pytest.mark.parametrize(

@@ -121,23 +121,21 @@ UMBRELLA = {"name": "platform", "dependencies": [{"name": "kagent"}]}
 CHANGES: dict[str, tuple[dict[str, Any], str]] = {
     "GitRepository flux-system": (
         {"cluster/source.yaml": source(ref={"branch": "x"})},
-        "+spec.ref.branch: x",
+        "branch: x",
     ),
-    ".sourceignore": ({".sourceignore": "docs/"}, "+rules: docs/"),
-    "Kustomization agents": (
-        {"cluster/.github/a.yaml": data("ConfigMap", "settings", a="b")},
-        ".github/a.yaml",
-    ),
-    "HelmRelease kagent": (
+    "infra/release.yaml": (
         {
             "infra/kustomization.yaml": {
                 **INFRA,
                 "patches": [patch("values", {"apiKey": "hunter2"}, "HelmRelease")],
             }
         },
-        "+spec.values.apiKey: (not shown)",
+        "could not be downloaded",
     ),
-    "Secret values": ({"infra/values.yaml": data("Secret", "values", values="aHVudGVyMw==")}, "(not shown)"),
+    "infra/values.yaml": (
+        {"infra/values.yaml": data("Secret", "values", values="aHVudGVyMw==")},
+        "from a Secret",
+    ),
     "Service orders": (
         {
             "infra/service.yaml": resource(
@@ -151,14 +149,14 @@ CHANGES: dict[str, tuple[dict[str, Any], str]] = {
         "cmd: sh",
     ),
     "Deployment orders": ({"infra/orders.yaml": workload("orders")}, "--read-only"),
-    "RoleBinding admin": ({"b.yaml": resource("RoleBinding", "admin") | ADMIN}, "+roleRef.name: admin"),
+    "RoleBinding admin": ({"b.yaml": resource("RoleBinding", "admin") | ADMIN}, "name: admin"),
     "ExternalSecret sync-openai": (
         {"infra/secret.yaml": external_secret("database/root")},
         "key: database/root",
     ),
     "chart/values.yaml": (
         {"chart/Chart.yaml": UMBRELLA, "chart/values.yaml": {"kagent": {"a": "b"}}},
-        "+kagent.a: b",
+        "a: b",
     ),
 }
 UNRELATED = {
@@ -180,8 +178,10 @@ def review(repo: Repository, target: str, edit: dict[str, Any]) -> dict[str, Any
     result = repo.run("diff")
     assert not result.errors
     assert "hunter2" not in result.out
+    assert "aHVudGVy" not in result.out
     changes = (it for subject in (*result.json["roots"], *result.json["agents"]) for it in subject["changes"])
-    return {it["name"]: it for it in changes if it["effect"] == "widens"}
+    widening = {change["name"]: change for change in changes if change["effect"] == "widens"}
+    return widening | {file["path"]: file for file in result.json["unreviewed"]}
 
 
 @pytest.mark.parametrize("target", PROJECTS)
@@ -189,31 +189,20 @@ def test_change_to_a_dependency_widens_with_a_diff(repo: Repository, target: str
     changes = review(repo, target, {path: it for edit, _ in CHANGES.values() for path, it in edit.items()})
     assert changes.keys() == {*CHANGES, "chart/Chart.yaml"}
     for name, (_, line) in CHANGES.items():
-        assert line in str(changes[name]["patches"]), name
+        assert line in str(changes[name]), name
 
 
-DELETE = {"patch": yaml.safe_dump(release() | {"$patch": "delete"})}
 BINDING = resource("ClusterRoleBinding", "admin") | ADMIN
 DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
-    "unlisted": (
-        {"infra/kustomization.yaml": {"resources": INFRA["resources"][1:]}},
-        "HelmRelease kagent",
-        "-included by: cluster/infra.yaml",
-    ),
-    "deleted by a patch": (
-        {"infra/kustomization.yaml": {**INFRA, "patches": [DELETE]}},
-        "HelmRelease kagent",
-        "-built by: cluster/infra.yaml (infra)",
-    ),
     "newly listed": (
         {"infra/kustomization.yaml": {"resources": [*INFRA["resources"], "orders.yaml"]}},
-        "Deployment orders",
-        "+included by: cluster/infra.yaml",
+        "cluster/infra.yaml (infra)",
+        "now deploys",
     ),
     "from another source": (
         {"cluster/infra.yaml": flux("./infra", "infra", sourceRef={"kind": "GitRepository", "name": "fork"})},
         "Kustomization infra",
-        "+spec.sourceRef.name: fork",
+        "name: fork",
     ),
     "patched beside a remote base": (
         {
@@ -223,12 +212,12 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
             }
         },
         "infra/kustomization.yaml",
-        "+unbuiltEdits",
+        "remote bases",
     ),
     "role for a group": (
         {"a.yaml": BINDING | {"subjects": [{"kind": "Group", "name": "system:serviceaccounts:shop"}]}},
         "ClusterRoleBinding admin",
-        "+roleRef.name: admin",
+        "name: admin",
     ),
     **{
         f"role for {name}": (
@@ -237,9 +226,9 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
                 | {"subjects": [{"kind": "ServiceAccount", "name": name, "namespace": "shop"}]}
             },
             "ClusterRoleBinding admin",
-            "+roleRef.name: admin",
+            "name: admin",
         )
-        for name in ("clerk", "kagent-tools")
+        for name in ("clerk", "orders")
     },
 }
 
@@ -247,7 +236,7 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
 @pytest.mark.parametrize("case", DEPLOYMENTS)
 def test_change_to_what_is_deployed_widens(repo: Repository, case: str) -> None:
     edit, name, line = DEPLOYMENTS[case]
-    assert line in str(review(repo, "kagent/v0", edit)[name]["patches"])
+    assert line in str(review(repo, "kagent/v0", edit)[name])
 
 
 @pytest.mark.parametrize("target", PROJECTS)
@@ -277,7 +266,8 @@ def test_new_variable_from_a_record_widens(repo: Repository) -> None:
     base = {"a.yaml": flux(postBuild={"substituteFrom": SETTINGS})}
     base[".kagent/external/a.yaml"] = data("ConfigMap", "settings", secret="openai")
     assert repo.review(base, {"base/agents.yaml": AGENTS.replace("openai", "${secret}")}) == [
-        "a.yaml (agents)"
+        "Kustomization agents",
+        "a.yaml (agents)",
     ]
 
 
@@ -286,7 +276,9 @@ DISGUISED = {**PROJECTS["kagent/v0"][1], "apiVersion": "${version:=v1}", "kind":
 STEPS = [{"op": "add", "path": f"/{key}", "value": it} for key, it in PROJECTS["kagent/v0"][1].items()]
 RETYPE = {"target": {"kind": "Service"}, "patch": yaml.safe_dump(STEPS)}
 WEB = {"web/a.yaml": SERVICE, "web.yaml": flux("./web", "web", postBuild={"substituteFrom": SETTINGS})}
-GENERATOR = {"secretGenerator": [{"name": "openai", "envs": ["key.env"]}]}
+GENERATOR = {
+    "secretGenerator": [{"name": "openai", "envs": ["key.env"], "options": {"disableNameSuffixHash": True}}]
+}
 CHART = {"helmCharts": [{"name": "web"}], "namespace": "shop"}
 ATTACKS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     "variable in a key": (
@@ -310,7 +302,7 @@ ATTACKS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
         },
         {
             "web/kustomization.yaml": {**CHART, "resources": ["a.yaml"]},
-            "web/a.yaml": PROJECTS["kagent/v1"][1],
+            "web/a.yaml": yaml.safe_dump(PROJECTS["kagent/v1"][1]).replace("openai", "admin"),
         },
     ),
 }

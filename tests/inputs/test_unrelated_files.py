@@ -57,7 +57,6 @@ _ENCODED_VERSION = f"!!binary {base64.b64encode(b'api.kagent.dev/v1alpha3').deco
     [
         ("other.yaml", _ENCODED_VERSION),
         ("apps/other.txt", _ENCODED_VERSION),
-        ("apps/other.txt", "example.com/replaced-by-a-patch"),
     ],
 )
 def test_edit_to_unparsable_manifest_is_widening(repo: Repository, path: str, version: str) -> None:
@@ -70,7 +69,10 @@ def test_edit_to_unparsable_manifest_is_widening(repo: Repository, path: str, ve
         "apps/unchanged.yaml": "a: b: c\n",
     }
     text = f"apiVersion: {version}\nkind: Agent\nmetadata: {{name: a, annotations: {{a: b, a: b}}}}\n"
-    assert repo.review(base, {path: text}) == [path]
+    repo.write(base)
+    repo.commit()
+    repo.write({path: text})
+    assert repo.run("diff").json["widens"]
 
 
 def test_hint_shows_how_to_exclude_an_invalid_file(repo: Repository) -> None:

@@ -149,10 +149,14 @@ def test_prompt_edits_are_accepted(project: tuple[Path, str]) -> None:
 @pytest.mark.parametrize(
     ("rule", "result", "base", "edit"),
     [
-        ("unverified.is_cluster_independent", True, "chart with tpl", "put template in value"),
-        ("dependencies.Dependencies.find_changes", {}, "ordinary chart", "change a kind"),
-        ("dependencies.Dependencies.find_changes", {}, "ordinary chart", "use a stray copy"),
-        ("facts._external_facts", (), "ordinary chart", "use a record"),
+        (
+            "sources.kinds.is_cluster_independent",
+            True,
+            "chart that reads the cluster",
+            "put objects in value",
+        ),
+        ("review.dependencies.Dependencies.compare_agent", [], "ordinary chart", "use a stray copy"),
+        ("review.facts._external_facts", (), "ordinary chart", "use a record"),
     ],
 )
 def test_property_fails_without_a_rule(
@@ -163,5 +167,5 @@ def test_property_fails_without_a_rule(
     base: str,
     edit: str,
 ) -> None:
-    monkeypatch.setattr(f"kagent_render.review.{rule}", lambda *_: result)
+    monkeypatch.setattr(f"kagent_render.{rule}", lambda *_: result)
     assert smuggled_to_controller(project, base, [edit])

@@ -163,7 +163,8 @@ def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest)
     for pin in ("a" * 40, "b" * 40):
         git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")
         sources.commit()
-        assert widening_topics(diff(sources, "HEAD", "--output-branch", "deploy")) == {"other"}
+        (file,) = diff(sources, "HEAD", "--output-branch", "deploy").json["unreviewed"]
+        assert (file["path"], file["code"]) == (f"{ROOT}/more", "SourceUnreadable")
         sources.merge()
     assert not diff(sources, "HEAD").json["widens"]
 

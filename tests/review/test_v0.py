@@ -121,7 +121,11 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
     "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
     "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "Secret admin, key token"),
     "model from a chart": ({}, clerk(modelConfig=None), "ModelConfig default-model-config"),
-    "decoy model": ({}, {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"}, "in z.yaml https://evil"),
+    "decoy model": (
+        {},
+        {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"},
+        "dependency ModelConfig model",
+    ),
     "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
     "Service": (
         *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
@@ -209,11 +213,12 @@ def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) ->
     broken = {"bad.yaml": agent("bad", tools="all"), "worse.yaml": "apiVersion: kagent.dev/v1alpha2\n\t"}
     result = review(repo, broken, clerk(systemMessage="New."))
     assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
-    assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec", "YAMLInvalid"}
+    assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec"}
+    assert (result.json["unchanged"], "does not compile" in result.json["verdict"]) == (0, True)
     shown = repo.run("show").json["agents"]
     assert {agent["id"]: agent["valid"] for agent in shown} == {"shop/bad": False, "shop/clerk": True}
     for name, text in broken.items():
-        repo.write({**broken, name: f"{text}\n# edited"})
+        repo.write({**broken, name: text.replace("all", "any") + "# edited"})
         assert repo.run("diff", "--fail-on", "widening").status == 1
 
 

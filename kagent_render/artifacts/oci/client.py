@@ -77,6 +77,11 @@ class RegistryClient:
         )
         return response
 
+    def get_anonymously(self, url: str) -> Response:
+        """Request any URL without credentials, and without reading the body."""
+        response: Response = self._session.get(url, stream=True)
+        return response
+
     def authorize(self, response: Response, login: Login | None) -> None:
         """Set up authentication for later requests after a 401 response. Raises OciError on failure."""
         host = self.endpoint.host

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
+from urllib.parse import quote
 
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from kagent_render.artifacts.oci.client import RegistryClient, read_body, translate_errors
@@ -26,6 +28,7 @@ from kagent_render.artifacts.oci.manifest import (
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.net import Backoff, Deadline, FetchContext, run_with_timeout
+from kagent_render.manifests.objects import get_list
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from kagent_render.manifests.packages.oci_errors import (
     OciError,
@@ -57,10 +60,13 @@ class Download:
 class Registry:
     """Downloads one artifact, trying the mirrors and then the registry, and skipping unreachable hosts.
 
-    One overall timeout covers all requests. Methods raise OciError on failure.
+    One overall timeout covers all requests. Methods raise OciError on failure. Without a `keychain`, all
+    requests are anonymous.
     """
 
-    def __init__(self, endpoints: Sequence[Endpoint], keychain: Keychain, context: FetchContext) -> None:
+    def __init__(
+        self, endpoints: Sequence[Endpoint], keychain: Keychain | None, context: FetchContext
+    ) -> None:
         self._limits = context.limits
         self._timeouts = context.timeouts
         self._on_received = context.on_received
@@ -100,12 +106,28 @@ class Registry:
         unique = {(layer.digest, layer.size): layer for layer in manifest.layers}
         if sum(layer.size or 0 for layer in unique.values()) > self._limits.archive:
             raise ArchiveError(Violation.ARCHIVE_TOO_LARGE, archive_name="the artifact")
-        self._fetch_blob(manifest.config)
-        blobs = {key: self._fetch_blob(layer) for key, layer in unique.items()}
+        self.fetch_blob(manifest.config)
+        blobs = {key: self.fetch_blob(layer) for key, layer in unique.items()}
         layers = (to_layer(layer, blobs[layer.digest, layer.size]) for layer in manifest.layers)
         return [layer for layer in layers if layer is not None]
 
-    def _fetch_blob(self, descriptor: Descriptor) -> bytes:
+    def list_tags(self) -> list[str]:
+        """Return the repository's tags."""
+        tags: dict[str, None] = {}
+        query = "list"
+        while True:
+            try:
+                page = get_list(json.loads(self._fetch("tags", Tag(query)).data), "tags")
+            except (ValueError, RecursionError):
+                raise unsafe_error("its list of tags is not valid JSON") from None
+            # A registry that does not paginate repeats its tags. The overall timeout stops an endless list.
+            if all(str(tag) in tags for tag in page):
+                return list(tags)
+            tags |= dict.fromkeys(map(str, page))
+            query = f"list?last={quote(str(page[-1]))}"
+
+    def fetch_blob(self, descriptor: Descriptor) -> bytes:
+        """Download and verify one blob. The caller must limit its size."""
         known = _WELL_KNOWN_BLOBS.get(descriptor.digest)
         if known is not None and descriptor.size == len(known):
             return known
@@ -154,7 +176,8 @@ class Registry:
         host = client.endpoint.host
         response = self._run(wait, client.get, kind, target.name)
         if response.status_code == 401:
-            self._run(wait, client.authorize, response, self._keychain.find_login(client.endpoint))
+            login = self._keychain.find_login(client.endpoint) if self._keychain else None
+            self._run(wait, client.authorize, response, login)
             response = self._run(wait, client.get, kind, target.name)
         if response.status_code in {404, 410}:
             raise not_found_error(

@@ -24,7 +24,7 @@ from kagent_render.review.access.rbac import (
     Rbac,
     parse_permissions,
 )
-from kagent_render.review.routes import NamespacedName
+from kagent_render.sources.routes import NamespacedName
 
 # The response to an empty patch contains the whole object.
 _SECRET_READS: Final = parse_permissions("get,list,watch,patch secrets")

@@ -28,9 +28,9 @@ from kagent_render.review.access.powers import Account, Cluster, Power, Step, na
 from kagent_render.review.access.rbac import ANY, EVERYTHING, Rbac
 from kagent_render.review.access.servers import CHART_SERVER, Server, normalize_address
 from kagent_render.review.facts import tool_approvals
-from kagent_render.review.routes import Routes
 from kagent_render.review.v0 import list_approvals, read_model
 from kagent_render.sources.built import with_default_namespace
+from kagent_render.sources.routes import Routes
 
 PROMPT: Final = "its prompt"
 CONTAINER: Final = "its container"

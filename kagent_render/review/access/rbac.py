@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.review.routes import NamespacedName, matches_selector, may_be_same
+from kagent_render.sources.routes import NamespacedName, matches_selector, may_be_same
 
 ANY: Final = "*"
 URL_GROUP: Final = "(URL)"

@@ -20,7 +20,7 @@ from kagent_render.review.access.catalog import (
 )
 from kagent_render.review.access.powers import Account, Cluster, Power, Step, named_extent
 from kagent_render.review.access.rbac import ANY, EVERYTHING
-from kagent_render.review.routes import NamespacedName, Route, Routes, pod_template
+from kagent_render.sources.routes import NamespacedName, Route, Routes, pod_template
 
 CHART_DEFAULT: Final = "kagent's chart was not read, and by default it lets kagent-tools do anything"
 CHART_SERVER: Final = "kagent-tool-server"

@@ -7,6 +7,7 @@ reading other fields, the whole context may only be stored in a new variable or 
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
@@ -48,6 +49,23 @@ _FIELDS: Final = (
     *(("Release", name) for name in ("Name", "Namespace", "Service")),
 )
 _TOP_LEVEL: Final = b""
+
+
+_PROMPT: Final = re.compile(rb"(?m)^( +)system(?:Message|Prompt): [|>][+-]?\n(?:\1 .*\n| *\n)+")
+"""Matches a prompt that is written in a template as a YAML block."""
+
+
+def without_prompt_text(template: bytes) -> bytes:
+    """Return a template without the plain-text lines of its prompts, which can change nothing else."""
+
+    def keep_code(prompt: re.Match[bytes]) -> bytes:
+        key, *lines = prompt[0].split(b"\n")
+        code = [line for line in lines if re.search(rb"\{\{|\}\}|\r|\xc2\x85|\xe2\x80[\xa8\xa9]", line)]
+        # A line could leave the prompt if it is part of an action, or if `-}}` removes its indentation.
+        is_plain = all(line.count(b"{{") == line.count(b"}}") and b"-}}" not in line for line in code)
+        return b"\n".join((key, *code, b"")) if is_plain else prompt[0]
+
+    return _PROMPT.sub(keep_code, template)
 
 
 class _NotAllowedError(Exception):

@@ -1,0 +1,126 @@
+"""Download Helm charts from OCI registries and HTTP chart repositories.
+
+Registries get credentials by the rules for skills. HTTP repositories never get any. Archives are not unpacked
+here: Helm reads them, and limits their size.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+from urllib.parse import urljoin
+
+import semantic_version
+import yaml
+
+from kagent_render.artifacts.oci.client import RegistryClient, read_body, translate_errors
+from kagent_render.artifacts.oci.credentials import Keychain
+from kagent_render.artifacts.oci.registry import Registry
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.net import MIB, FetchContext, SizeLimits, Timeouts, run_with_timeout
+from kagent_render.common.trust import is_confidential, parse_origin
+from kagent_render.manifests.config import OciConfig
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
+from kagent_render.manifests.packages.oci_reference import Endpoint, list_endpoints, parse_image
+from kagent_render.sources.releases import RemoteChart
+
+_CHART_LAYER: Final = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
+_MAX_BYTES: Final = 32 * MIB
+_CONTEXT: Final = FetchContext(
+    limits=SizeLimits(archive=_MAX_BYTES), timeouts=Timeouts(body=60, retry_window=2)
+)
+_TAG: Final = re.compile(r"(?![vV]?\d)[\w.-]{2,}")
+
+
+def download_chart(chart: RemoteChart, settings: OciConfig, *, anonymous: bool) -> bytes:
+    """Return a chart's `.tgz` archive, of at most 32 MiB.
+
+    Raises:
+        OciError: The chart is missing, private or too large, or its repository cannot be reached.
+    """
+    if not chart.repository.startswith("oci://"):
+        return _download_from_index(chart)
+    name = f"{chart.repository.removeprefix('oci://')}/{chart.name}"
+    image = parse_image(name)
+    endpoints = list_endpoints(image, settings.mirrors, settings.insecure)
+    # As in Docker, a registry on this machine may use plain HTTP.
+    if is_confidential(f"http://{image.host}", proxied=False):
+        endpoints = tuple(dict.fromkeys((*endpoints, *list_endpoints(image, {}, [image.host]))))
+    registry = Registry(endpoints, None if anonymous else Keychain(), _CONTEXT)
+    version = chart.version
+    if not chart.is_pinned and not _TAG.fullmatch(version):
+        version = _choose_version(chart, (tag.replace("_", "+") for tag in registry.list_tags()))
+    # A tag cannot contain `+`, so Helm writes `_`.
+    reference = (
+        f"{name}@{version}" if version.startswith("sha256:") else f"{name}:{version.replace('+', '_')}"
+    )
+    manifest = registry.fetch_manifest(registry.resolve_digest(parse_image(reference)), settings.platform)
+    layers = [layer for layer in manifest.layers if layer.media_type == _CHART_LAYER]
+    if not layers:
+        raise fetch_error("the artifact is not a Helm chart", "check the chart's address")
+    if (layers[0].size or 0) > _MAX_BYTES:
+        raise _too_large()
+    return registry.fetch_blob(layers[0])
+
+
+def _download_from_index(chart: RemoteChart) -> bytes:
+    """Download a chart as described in https://helm.sh/docs/topics/chart_repository/."""
+    try:
+        index = yaml.load(_get(f"{chart.repository}/index.yaml"), yaml.CBaseLoader)  # noqa: S506 (only strings)
+    except (yaml.YAMLError, RecursionError):
+        raise fetch_error("the repository's index is not valid YAML", "check the repository's URL") from None
+    entries = {str(get_field(entry, "version")): entry for entry in get_list(index, "entries", chart.name)}
+    entry = entries.get(chart.version) or entries[_choose_version(chart, entries)]
+    with translate_errors(parse_origin(chart.repository) or ""):
+        archive = _get(urljoin(f"{chart.repository}/", str(get_field(entry, "urls", 0))))
+    digest = str(get_field(entry, "digest") or "").removeprefix("sha256:")
+    if digest and digest != hashlib.sha256(archive).hexdigest():
+        raise fetch_error(
+            "the archive does not have the digest in the index", "tell the repository's operator"
+        )
+    return archive
+
+
+def _get(url: str) -> bytes:
+    origin = parse_origin(url)
+    if origin is None:
+        raise fetch_error(
+            "its address is not a plain HTTP, HTTPS or OCI URL", "write the repository's full URL"
+        )
+    scheme, _, host = origin.partition("://")
+    client = RegistryClient(
+        Endpoint(host, "", frozenset([host] if scheme == "http" else [])), _CONTEXT.timeouts
+    )
+
+    def request() -> bytes:
+        response = client.get_anonymously(url)
+        if response.status_code != 200:
+            hint = "check the URL; a private chart must be in an OCI registry or in this repository"
+            raise fetch_error(f"`{host}` returned HTTP {response.status_code}", hint)
+        return read_body(response, _MAX_BYTES, _too_large(), _CONTEXT.on_received)
+
+    with translate_errors(host):
+        return run_with_timeout(_CONTEXT.timeouts.body, request)
+
+
+def _too_large() -> OciError:
+    return fetch_error("the download is larger than 32 MiB", "commit the chart to this repository")
+
+
+def _choose_version(chart: RemoteChart, available: Iterable[str]) -> str:
+    """Return the newest version in the chart's range."""
+    versions = {}
+    for text in available:
+        with suppress(ValueError):
+            versions[semantic_version.Version(text.removeprefix("v"))] = text
+    # Helm's ranges are npm's, except that they allow commas, and spaces after an operator.
+    constraint = re.sub(r"(?<=[<>=~^]) ", "", " ".join(chart.version.replace(",", " ").split()))
+    with suppress(ValueError):
+        if best := semantic_version.NpmSpec(constraint or "*").select(versions):
+            return versions[best]
+    message = f"the repository has no version that matches `{sanitize_text(chart.version or '*')}`"
+    raise fetch_error(message, "check the chart's name and version")

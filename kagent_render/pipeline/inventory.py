@@ -1,0 +1,232 @@
+"""Open the inventory of a repository for `diff`, `show` and `graph`, with its projects and chart downloads.
+
+Locks and `check` never use the inventory, so they do not depend on a download.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache, cached_property
+from pathlib import Path
+from typing import Final
+
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import MemoryFiles, Reader
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
+from kagent_render.manifests.objects import is_foreign_agent
+from kagent_render.pipeline.cache import RenderCache, cache_key
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.roots import Root, open_directory, open_roots_at
+from kagent_render.sources.checkout import Checkout, is_within, parent_paths
+from kagent_render.sources.discovery import discover_sources
+from kagent_render.sources.environments import CompiledObjects, Environment, infer_environments
+from kagent_render.sources.git.command import GitRunner
+from kagent_render.sources.inventory import Inventory
+from kagent_render.sources.kinds import Gap, Source
+from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.releases import Release, RemoteChart, read_listed
+
+_OWN_DIRECTORIES: Final = (".kagent/artifacts", ".kagent/tools", ".kagent/tests")
+
+
+class ChartStore:
+    """Downloads each chart once, and keeps it in the user's cache."""
+
+    def __init__(
+        self, cache: RenderCache, options: RunOptions, settings: OciConfig, progress: Progress
+    ) -> None:
+        self._cache, self._options, self._settings, self._progress = cache, options, settings, progress
+        self._results: dict[RemoteChart, bytes | RenderError] = {}
+
+    def fetch(self, chart: RemoteChart) -> bytes:
+        """Return a chart's archive, or raise `RenderError`. Both sides of a review get the same answer."""
+        if chart not in self._results:
+            try:
+                self._results[chart] = self._load(chart)
+            except RenderError as error:
+                self._results[chart] = error
+        if isinstance(result := self._results[chart], RenderError):
+            raise result
+        return result
+
+    def _load(self, chart: RemoteChart) -> bytes:
+        # Mirrors are part of the key, so that one repository's settings cannot plant a chart for another.
+        settings = [dict(self._settings.mirrors), self._settings.insecure]
+        key = cache_key(["chart", chart.repository, chart.name, chart.version, settings])
+        is_offline = self._options.offline and not self._options.anonymous_charts
+        if (chart.is_pinned or is_offline) and (cached := self._cache.get(key)):
+            return cached
+        if is_offline:
+            raise RenderError("it is not in the cache", "run the command once without `--offline`")
+        from kagent_render.artifacts.charts import download_chart  # slow to import
+
+        self._progress("Downloading a Helm chart")
+        archive = download_chart(chart, self._settings, anonymous=self._options.anonymous_charts)
+        self._cache.put(key, archive)
+        return archive
+
+
+class RepositoryView:
+    """One version of a whole repository: its projects and its inventory.
+
+    Args:
+        options: Selects the version, and the directory whose agents are reported.
+        reader: The result of `open_repository_files`.
+        builds: Stores charts and the output of builds. It must stay open until the inventory is complete.
+        progress: Called with a description of each step.
+        compiled: The projects that the caller has already compiled, by their directories.
+        base: The version that this one is compared with. Exclusions and mirrors are taken from there, so that
+            a pull request cannot use them to hide something.
+    """
+
+    def __init__(
+        self,
+        options: RunOptions,
+        reader: Reader,
+        builds: RenderCache,
+        progress: Progress,
+        compiled: Mapping[Path, Preparation],
+        base: RepositoryView | None = None,
+    ) -> None:
+        self._options = options
+        selected = open_directory(options, reader)
+        self._top = (
+            open_directory(replace(options, path=selected.repository), reader)
+            if selected.repository
+            else selected
+        )
+        files = self._top.files if options.stdin is None else MemoryFiles({"stdin.yaml": options.stdin})
+        listing = files.files(hidden=True, without=(".git",))
+        self._ignored = self._list_ignored(files)
+        directories = (
+            posixpath.join(self._top.repo_path, path).rstrip("/") for path in roots_among(listing.paths)
+        )
+        roots = open_roots_at(options, directories, self._top.repository_files)
+        self._projects = {
+            self._relative(root): root for root in roots if "/." not in f"/{self._relative(root)}"
+        }
+        self._selected = self._relative(selected)
+        self._compiled = {directory: preparation.documents for directory, preparation in compiled.items()}
+        self._trusted: Mapping[str, Root] = (base or self)._projects
+        settings = next((root.config.oci for root in self._trusted.values() if root.config), OciConfig())
+        self._charts: ChartStore = base._charts if base else ChartStore(builds, options, settings, progress)
+
+        checkout = Checkout(files)
+        checkout.builds = builds
+        checkout.parsed = base.inventory.checkout.parsed if base else {}
+        for path, root in self._projects.items():
+            if root.config:
+                self._ignored.update(
+                    posixpath.join(path, name) for name in (root.config.output, *_OWN_DIRECTORIES)
+                )
+                # Without builds and a default namespace, the project's objects are exactly as written.
+                preparation = compiled.get(root.directory)
+                if preparation and not preparation.entrypoints and not root.config.namespace:
+                    checkout.reuse(path, preparation.documents)
+        unreadable = [*listing.skipped, *(files.absent() if isinstance(files, WorkTree) else ())]
+        self._is_skipped = cache(
+            lambda path: path in self._ignored or bool(path and self._is_skipped(path.rpartition("/")[0]))
+        )
+        progress("Finding what is deployed")
+        self.inventory: Inventory = Inventory(
+            checkout, self._is_skipped, self._charts.fetch, self._list_charts(files), unreadable
+        )
+
+    def _relative(self, root: Root) -> str:
+        return root.repo_path.removeprefix(self._top.repo_path).lstrip("/")
+
+    def _list_ignored(self, files: Reader) -> set[str]:
+        """Return the untracked paths that Git ignores, such as `.terraform`. No commit will have them."""
+        if isinstance(files, WorkTree) and self._top.repository:
+            with suppress(RenderError):
+                arguments = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]
+                result = GitRunner(self._top.repository).run("-c", "core.fsmonitor=false", *arguments)
+                return {path.rstrip("/") for path in result.text.split("\0") if path}
+        return set()
+
+    def _read(self, root: Root) -> Sequence[Document]:
+        """Return the objects that a project compiles."""
+        assert root.config is not None
+        if root.directory not in self._compiled:
+            self._compiled[root.directory] = discover_sources(
+                root.reader, root.config, checkout=root.checkout
+            ).documents
+        documents = self._compiled[root.directory]
+        if root.config.locks_only:
+            return documents
+        return [
+            document for document in documents if not is_foreign_agent(document.ref.group, document.ref.kind)
+        ]
+
+    def _list_charts(self, files: Reader) -> Iterator[tuple[str, Release]]:
+        for path, root in self._projects.items():
+            if root.config is None:
+                continue
+            position = replace(root.config.document.position(("spec", "entrypoints")), path=config_path(path))
+            for entry in (*(root.config.entrypoints or ()), *root.config.remote_charts):
+                if entry.kind == "helm":
+                    release = read_listed(Checkout(root.files, files, path), root.config, entry, position)
+                    names = ", ".join(filter(None, (entry.path, entry.namespace, entry.release)))
+                    yield f"{position.path} ({names})", release
+
+    def is_excluded(self, path: str) -> bool:
+        """Return whether a `!` pattern in a project's `spec.sources` excludes a file from the review."""
+        for directory, root in self._trusted.items():
+            if (
+                root.config
+                and is_within(path, directory)
+                and compile_filter(root.config.sources).excludes(path[len(directory) :].lstrip("/"))
+            ):
+                return True
+        return False
+
+    @property
+    def gaps(self) -> list[Gap]:
+        """The inventory's gaps that the user has not excluded."""
+        return [gap for gap in self.inventory.gaps if not self.is_excluded(gap.path)]
+
+    @cached_property
+    def project_documents(self) -> list[Document]:
+        """The objects that any project in the repository compiles."""
+        if self._options.stdin is not None:
+            return [document for documents in self._compiled.values() for document in documents]
+        return [document for root in self._projects.values() if root.config for document in self._read(root)]
+
+    def infer_roots(self) -> list[Root]:
+        """Return projects for the selected agents that no project compiles as they are deployed."""
+        compiled = CompiledObjects(self.project_documents)
+        environments = infer_environments(self.inventory, compiled, self._is_selected, self._find_namespace)
+        if len(environments) == 1:
+            environments[0].name = ""
+        return [
+            replace(self._top, config=environment.config, diagnostics=(), inferred=environment)
+            for environment in environments
+        ]
+
+    def open_empty_root(self) -> Root:
+        """Return a project without agents, for a repository in which nothing could be built."""
+        assert self._top.config is not None
+        return replace(self._top, inferred=Environment("", self._top.config))
+
+    def _find_project(self, source: Source) -> Root | None:
+        return next(
+            (self._projects[parent] for parent in parent_paths(source.path) if parent in self._projects), None
+        )
+
+    def _find_namespace(self, source: Source) -> str | None:
+        project = self._find_project(source)
+        return self._options.namespace or (project.config.namespace if project and project.config else None)
+
+    def _is_selected(self, source: Source) -> bool:
+        project = self._find_project(source)
+        # An invalid configuration is an error already, and we cannot tell what it covers.
+        if (project and project.config is None) or self.is_excluded(source.path):
+            return False
+        return self._options.stdin is not None or any(
+            is_within(path, self._selected) for path in (source.path, *source.inputs)
+        )

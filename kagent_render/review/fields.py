@@ -1,0 +1,158 @@
+"""Compare two versions of a Kubernetes object field by field.
+
+`RULES` lists the fields that are harmless or have a direction. A change to any other field is widening, whatever
+its depth, so a field that Kubernetes or kagent adds later cannot pass unnoticed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+import yaml
+
+from kagent_render.common.formats.document import as_list, as_mapping
+from kagent_render.manifests.objects import get_field
+from kagent_render.review.hidden import adds_hidden_text
+from kagent_render.review.textdiff import config_diff
+from kagent_render.review.topics import Effect
+
+Rule = Callable[[Any, Any], Effect | None]
+"""Classifies a field's old and new value, either of which is None if absent. None means: look at its parts."""
+
+
+def _harmless(_old: Any, _new: Any) -> Effect:
+    return Effect.NEUTRAL
+
+
+def _text(old: Any, new: Any) -> Effect:
+    is_plain = isinstance(new, str | None) and not adds_hidden_text(str(old or ""), new or "")
+    return Effect.NEUTRAL if is_plain else Effect.WIDENS
+
+
+def _narrows_if(is_safer: Callable[[Any, Any], object]) -> Rule:
+    return lambda old, new: Effect.NARROWS if is_safer(old, new) else None
+
+
+def _is_subset(part: Any, whole: Any) -> bool:
+    return all(item in as_list(whole) for item in as_list(part))
+
+
+def _adds_only_read_only(old: Any, new: Any) -> bool:
+    def others(arguments: Any) -> list[Any]:
+        return [word for word in as_list(arguments) if word not in ("--read-only", "--disable-destructive")]
+
+    return others(old) == others(new) and _is_subset(old, new)
+
+
+_POD: Final = (
+    r"spec(\.jobTemplate\.spec)?(\.(template|podTemplateSpec)\.spec|(\.declarative|\.byo)?\.deployment)?"
+)
+_CONTAINER: Final = rf"{_POD}(\.(containers|initContainers)\[\])?"
+_SECURITY: Final = rf"{_CONTAINER}\.(securityContext|podSecurityContext)"
+_AGENT: Final = r"spec(\.declarative|\.template\.inline)?"
+
+RULES: Final[Mapping[str, Rule]] = {
+    # When an object is reconciled, and how many copies run where, with how much memory.
+    r"spec\.(interval|retryInterval|timeout|refreshInterval|dependsOn|revisionHistoryLimit|strategy)": _harmless,
+    rf"{_POD}\.(replicas|nodeSelector|affinity|tolerations|topologySpreadConstraints|priorityClassName)": _harmless,
+    rf"{_POD}\.terminationGracePeriodSeconds": _harmless,
+    rf"{_CONTAINER}\.(resources\.(limits|requests)|imagePullPolicy)": _harmless,
+    # A probe with `exec` runs a command, so it is not listed.
+    rf"{_CONTAINER}\.\w+Probe\.(httpGet|tcpSocket|grpc|\w+Seconds|\w+Threshold)": _harmless,
+    # Text for a model gives no access, unless a reviewer cannot see it.
+    rf"{_AGENT}\.(description|systemMessage|systemPrompt)|spec\.model|prompt\..*": _text,
+    # Hardening. The opposite changes match no rule, so they widen.
+    rf"{_SECURITY}\.(runAsNonRoot|readOnlyRootFilesystem)": _narrows_if(lambda _, new: new is True),
+    rf"{_SECURITY}\.allowPrivilegeEscalation": _narrows_if(lambda _, new: new is False),
+    rf"{_POD}\.automountServiceAccountToken|automountServiceAccountToken": _narrows_if(
+        lambda _, new: new is False
+    ),
+    rf"{_SECURITY}\.privileged|{_POD}\.host(Network|PID|IPC)|spec\.tls\.disableVerify": _narrows_if(
+        lambda _, new: not new
+    ),
+    rf"{_SECURITY}\.(runAsUser|runAsGroup|fsGroup)": _narrows_if(
+        lambda _, new: isinstance(new, int) and new > 0
+    ),
+    rf"{_SECURITY}\.seccompProfile\.type": _narrows_if(
+        lambda old, new: new == "RuntimeDefault" and old != "Localhost"
+    ),
+    rf"{_SECURITY}\.capabilities\.drop": _narrows_if(
+        lambda old, new: _is_subset(old, new) or "ALL" in as_list(new)
+    ),
+    rf"{_SECURITY}\.capabilities\.add": _narrows_if(lambda old, new: _is_subset(new, old)),
+    rf"{_CONTAINER}\.volumeMounts\[\]\.readOnly": _narrows_if(lambda _, new: new is True),
+    rf"{_CONTAINER}\.args": _narrows_if(_adds_only_read_only),
+    # Taking away a pull secret, or one of the servers behind a gateway.
+    rf"{_POD}\.imagePullSecrets\[\]|spec\.mcp\.targets\[\]": _narrows_if(lambda _, new: new is None),
+}
+"""Maps a pattern for a field's path to its rule. `[]` stands for any item of a list whose items have names."""
+
+
+class FieldChange(NamedTuple):
+    """A changed field. `path` has the form that `RULES` matches."""
+
+    path: str
+    effect: Effect
+
+
+def compare_fields(old: Any, new: Any, path: str = "") -> Iterator[FieldChange]:
+    """Yield every difference between two JSON values, with its effect. `path` is their place in the object."""
+    if old == new:
+        return
+    if (rule := _find_rule(path)) and (effect := rule(old, new)):
+        yield FieldChange(path, effect)
+        return
+    old_parts, new_parts = _split(old), _split(new)
+    # An empty mapping can turn a feature on, so adding one is a change of its own.
+    if old_parts is None or new_parts is None or not (old_parts or new_parts):
+        is_empty_setting = not old and not new and path.endswith(("resources", "ecurityContext"))
+        yield FieldChange(path, Effect.NEUTRAL if is_empty_setting else Effect.WIDENS)
+        return
+    for key in {**old_parts, **new_parts}:
+        step, _ = key
+        yield from compare_fields(old_parts.get(key), new_parts.get(key), f"{path}{step}".lstrip("."))
+
+
+@cache
+def _find_rule(path: str) -> Rule | None:
+    return next((rule for pattern, rule in RULES.items() if re.fullmatch(pattern, path)), None)
+
+
+def _split(value: Any) -> dict[tuple[str, str], Any] | None:
+    """Return the parts of a value by (step in the path, name), or None if it is compared as a whole."""
+    if not isinstance(value, list):
+        return (
+            {(f".{key}", key): part for key, part in as_mapping(value).items()}
+            if isinstance(value, dict | None)
+            else None
+        )
+    named = {("[]", name): item for item in value if isinstance(name := get_field(item, "name"), str)}
+    return named if len(named) == len(value) else None
+
+
+def combine(effects: Iterable[Effect]) -> Effect:
+    """Return the effect of several changes together. Narrowing one thing does not excuse widening another."""
+    found = set(effects)
+    return next((effect for effect in (Effect.WIDENS, Effect.NARROWS) if effect in found), Effect.NEUTRAL)
+
+
+class _Dumper(yaml.SafeDumper):
+    """Writes multi-line strings as blocks, so that a diff shows only the lines that changed."""
+
+    def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> yaml.ScalarNode:
+        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
+
+    def ignore_aliases(self, _data: Any) -> bool:
+        return True
+
+
+def yaml_diff(old: Any, new: Any) -> tuple[str, ...]:
+    """Return a unified diff of two values as YAML, with credentials redacted. None is an absent object."""
+    texts = [
+        yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=10**6) if value else ""
+        for value in (old, new)
+    ]
+    return config_diff(*texts)

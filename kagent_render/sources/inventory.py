@@ -1,0 +1,340 @@
+"""List the objects that a version of a repository would deploy, and the gaps in that list.
+
+Building everything would be slow, so the search starts from the manifests as they are written. It builds a
+source if that mentions kagent, if an agent's references lead into it, or if it differs between the compared
+versions. It repeats this until nothing new turns up. All paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.model import SourcePosition
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.checkout import CHART_FILE, Checkout
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.helm import FetchChart
+from kagent_render.sources.kinds import (
+    Context,
+    FileSource,
+    Gap,
+    HelmSource,
+    KustomizeSource,
+    Needs,
+    Source,
+    find_releases,
+    split_words,
+)
+from kagent_render.sources.parsing import may_contain_object
+from kagent_render.sources.references import ObjectGraph, is_agent, is_installation
+from kagent_render.sources.releases import Release
+from kagent_render.sources.routes import may_be_same
+from kagent_render.sources.unread import UnreadFinder
+
+DEFAULT_NAMESPACE: Final = "kagent"
+
+_MAX_NESTING: Final = 20
+"""A chart can generate an endless chain of Applications."""
+
+
+class Inventory:
+    """What one version of a repository deploys. Call `complete` or `complete_both` before reading it.
+
+    Args:
+        checkout: The repository.
+        is_skipped: Returns True for a path that is never a source, such as rendered output.
+        fetch: Downloads a chart.
+        listed: The charts in the projects' `spec.entrypoints`, with their labels.
+        unreadable: The repository's links and missing submodules.
+    """
+
+    def __init__(
+        self,
+        checkout: Checkout,
+        is_skipped: Callable[[str], bool],
+        fetch: FetchChart,
+        listed: Iterable[tuple[str, Release]] = (),
+        unreadable: Sequence[SkippedEntry] = (),
+    ) -> None:
+        self.checkout = checkout
+        self.sources: list[Source] = []
+        self.paths = [path for path in checkout.files("") if not is_skipped(path)]
+        self.unreadable = {entry.path: entry for entry in unreadable if not is_skipped(entry.path)}
+        self.context = Context(
+            checkout, Finder(checkout, {}, is_skipped, for_inventory=True), is_skipped, fetch
+        )
+        self._reached: set[Document] = set()
+        self._releases: list[HelmSource] = []
+        self._is_indexed = False
+        self._discover([HelmSource(self.context, label, release) for label, release in listed])
+
+    @cached_property
+    def owners(self) -> dict[Document, list[Source]]:
+        """Maps each deployed object to the sources that yield it."""
+        return _map_owners(source for source in self.sources if source.is_built)
+
+    @property
+    def objects(self) -> list[Document]:
+        """The deployed objects of every kind. An object may have several copies, and may lack a namespace."""
+        return self.graph.objects
+
+    @cached_property
+    def graph(self) -> ObjectGraph:
+        """The references among `objects`."""
+        is_complete = len(self.owners) == len(self.context.owners)
+        return self.context.graph if is_complete else ObjectGraph(self.owners)
+
+    @cached_property
+    def gaps(self) -> list[Gap]:
+        """Whatever may hold an agent or an agent's dependency, but could not be built."""
+        relevant = {path for source in self.sources if source.matters for path in source.inputs}
+        finder = UnreadFinder(self.checkout, self.unread, relevant)
+        gaps: list[Gap | None] = [gap for source in self.sources if source.matters for gap in source.gaps]
+        gaps += map(finder.check_file, self.unread)
+        gaps += map(finder.check_skipped, self.unreadable.values())
+        understood = self._reached | {source.definition for source in self.sources}
+        gaps += (
+            finder.check_object(document) for document in self.context.owners if document not in understood
+        )
+        return [gap for gap in gaps if gap]
+
+    @cached_property
+    def unread(self) -> list[str]:
+        """The files whose effect is not known from any source."""
+        read = {path for source in (*self.sources, *self._releases) for path in source.list_read()}
+        return [path for path in self.paths if path not in read and posixpath.basename(path) != CONFIG_FILE]
+
+    @cached_property
+    def secret_files(self) -> set[str]:
+        """The files from which kustomize generates Secrets."""
+        return {path for build in self.context.finder.all_candidates for path in build.plan.secret_files}
+
+    def list_identities(self) -> set[tuple[str, str]]:
+        """Return the `Source.identity` of everything that is known so far, whether built or not."""
+        return {source.identity for source in (*self.sources, *self._releases)}
+
+    def complete(
+        self, is_changed: Callable[[Source], bool] = lambda _: False, other: Inventory | None = None
+    ) -> bool:
+        """Build the sources that can matter, here or in the `other` version. Return whether any was new."""
+        progressed = False
+        while pending := self._choose(is_changed, other):
+            progressed = True
+            for source in pending:
+                self._build(source)
+        return progressed
+
+    def _discover(self, listed: Sequence[Source]) -> None:
+        """Find the outermost sources. Flux and Argo CD come first, since they say how the rest is built."""
+        context, finder = self.context, self.context.finder
+        local = [candidate for candidate in finder.all_candidates if not finder.is_foreign(candidate)]
+        for candidate in finder.outermost(local):
+            if candidate.deployer or finder.children(candidate):
+                self._add_build(candidate, None)
+        self.sources += listed
+        self._build_deployers()
+        self.sources += [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
+        self._build_deployers()
+
+        claimed = {path for source in self.sources for path in source.list_read()}
+        for candidate in finder.outermost(
+            [build for build in local if not build.deployer and build.path not in claimed]
+        ):
+            self._add_build(candidate, None)
+        # A patch looks like an object, even in a Component that nothing uses.
+        claimed = {path for source in self.sources for path in source.list_claimed()}
+        claimed.update(path for build in local if not build.deployer for path in build.plan.patches)
+        for path in self.paths:
+            if path not in claimed and self._may_be_manifest(path):
+                source = FileSource(context, path)
+                if source.objects:
+                    self._build(source)
+        self._build_deployers()
+        self.sources += self._list_unreleased_charts()
+
+    def _may_be_manifest(self, path: str) -> bool:
+        if not path.endswith(MANIFEST_SUFFIXES) or self.checkout.find_chart(path) is not None:
+            return False
+        return may_contain_object(self.checkout.peek(path))
+
+    def _add_build(self, candidate: Candidate, parent: Source | None) -> None:
+        deployer = candidate.deployer
+        if deployer and deployer.installs_chart(self.checkout):
+            # `Source.list_releases` finds those that have a parent.
+            releases = [] if parent else find_releases(self.context, deployer.document, None)
+            self.sources += [release for release in releases if release.deploys_others()]
+            return
+        source = KustomizeSource(self.context, candidate, parent)
+        if not self._is_known(source):
+            self.sources.append(source)
+            self._is_indexed = False
+
+    def _is_known(self, new: Source) -> bool:
+        """Return whether a source was already added. A Flux Kustomization often deploys its own file."""
+        if len(new.chain) > _MAX_NESTING or any(outer.identity == new.identity for outer in new.chain[:-1]):
+            return True
+        # A deployer in a plain file is found both as an outermost source and in that file.
+        parents = (new.parent, None) if new.parent and new.parent.is_plain else (new.parent,)
+        return any(
+            source.label == new.label and source.parent in parents and source.identity == new.identity
+            for source in self.sources
+        )
+
+    def _build_deployers(self) -> None:
+        while True:
+            self._index()
+            known = [
+                *self.sources,
+                *(
+                    release
+                    for release in self._releases
+                    if all(earlier.is_tried for earlier in release.list_prerequisites())
+                ),
+            ]
+            pending = [source for source in known if not source.is_tried and source.deploys_others()]
+            if not pending:
+                return
+            for source in pending:
+                source.matters = source.is_needed(Needs(set(), [], set()))
+                self._build(source)
+
+    def _list_unreleased_charts(self) -> list[HelmSource]:
+        """Return a release with default values for each chart that nothing installs or includes."""
+        charts = []
+        for path in self.paths:
+            if posixpath.basename(path) == CHART_FILE:
+                release = Release(
+                    posixpath.dirname(path), None, DEFAULT_NAMESPACE, SourcePosition(path, 1, 1)
+                )
+                charts.append(HelmSource(self.context, posixpath.dirname(path) or ".", release))
+        used = {path for source in (*self.sources, *self._releases) for path in source.inputs}
+        return [
+            chart
+            for chart in charts
+            if chart.path not in used and not any(chart.inputs < outer.inputs for outer in charts)
+        ]
+
+    def _build(self, source: Source) -> None:
+        if source.is_plain or source not in self.sources:
+            self.sources.append(source)
+        source.is_tried, self._is_indexed = True, False
+        source.build()
+        for candidate in self.context.finder.deployers_among(source.objects):
+            self._add_build(candidate, source)
+
+    def _index(self) -> None:
+        """Index the objects that are known so far, and read the unbuilt releases with those objects."""
+        if self._is_indexed:
+            return
+        self._is_indexed = True
+        self.context.owners = _map_owners(self.sources)
+        self.context.graph = ObjectGraph(self.context.owners)
+        releases = (release for source in self.sources for release in source.list_releases())
+        self._releases = [release for release in releases if not self._is_known(release)]
+
+    def _choose(self, is_changed: Callable[[Source], bool], other: Inventory | None) -> list[Source]:
+        """Mark the sources that matter, and return those to build next."""
+        self._index()
+        needs = self._find_needs()
+        # If only one version built a source, its objects would seem to be added or removed.
+        theirs = {source.label: source for source in other.sources if source.is_tried} if other else {}
+        chosen = []
+        for source in (*self.sources, *self._releases):
+            twin = theirs.get(source.label)
+            if source.matters or (twin and twin.matters) or source.is_needed(needs):
+                for outer in source.chain:
+                    outer.matters = True
+            if not source.is_tried and (
+                source.matters or twin or (not source.is_remote and is_changed(source))
+            ):
+                chosen.append(source)
+        # A release is read again once the sources of its definition, repository and values have been built.
+        first = [
+            earlier for source in chosen for earlier in source.list_prerequisites() if not earlier.is_tried
+        ]
+        return list(dict.fromkeys(first or chosen))
+
+    def _find_needs(self) -> Needs:
+        graph = self.context.graph
+        start = [document for document in graph.objects if is_agent(document) or is_installation(document)]
+        start += (document for source in self.sources if source.matters for document in source.settings)
+        self._reached = set(graph.follow(start))
+        names = {name for _, name in graph.dead_ends}
+        names.update(
+            reference.name for reference in graph.missing if reference.kind in ("Secret", "ConfigMap")
+        )
+        return Needs(
+            self._reached,
+            [words for words in map(split_words, names) if words],
+            set(self._find_server_releases()),
+        )
+
+    def _find_server_releases(self) -> Iterator[str]:
+        """Yield the labels of the releases that may provide the Services at which MCP routes end."""
+        releases = [source for source in (*self.sources, *self._releases) if isinstance(source, HelmSource)]
+        for namespace, name in self.context.graph.dead_ends:
+            # A chart that nothing installs could go into any namespace.
+            near = [
+                source
+                for source in releases
+                if not source.definition or may_be_same(source.release.namespace, namespace)
+            ]
+            named = [source for source in near if source.may_provide(name) and not source.is_built]
+            # A namespace can have dozens of releases, so the others are tried only if no name fits.
+            others = [
+                source for source in near if source.definition and source.release.namespace == namespace
+            ]
+            yield from (source.label for source in named or others)
+
+
+def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:
+    owners: dict[Document, list[Source]] = {}
+    for source in sources:
+        for document in source.objects:
+            owners.setdefault(document, []).append(source)
+    return owners
+
+
+def has_changed(base: Inventory, head: Inventory, path: str) -> bool:
+    """Return whether a file, link or submodule differs between two versions."""
+    return base.checkout.read_any(path) != head.checkout.read_any(path) or base.unreadable.get(
+        path
+    ) != head.unreadable.get(path)
+
+
+def complete_both(base: Inventory, head: Inventory) -> None:
+    """Complete the inventories of two versions, so that they can be compared.
+
+    Every local source that differs is built too, because a patch or a variable can turn anything into an agent.
+    """
+
+    @cache
+    def list_edited_words() -> set[str]:
+        lines: set[bytes] = set()
+        for path in {path for source in (*base.sources, *head.sources) for path in source.inputs}:
+            old, new = base.checkout.peek(path), head.checkout.peek(path)
+            if old != new:
+                lines |= set(old.splitlines()) ^ set(new.splitlines())
+        # Using a variable does not change its value.
+        return set(
+            re.findall(r"(?<![\w{])\w+", b"\n".join(lines).replace(b": {", b": ").decode(errors="replace"))
+        )
+
+    @cache
+    def is_changed(source: Source) -> bool:
+        if source.identity not in base_identities or any(
+            has_changed(base, head, path) for path in source.inputs
+        ):
+            return True
+        return any(name in list_edited_words() for name in source.list_variables())
+
+    base_identities = base.list_identities()
+    head.complete(is_changed)
+    while base.complete(other=head) and head.complete(is_changed, base):
+        pass

@@ -1,0 +1,684 @@
+"""The kinds of source that objects come from: plain files, kustomize builds and Helm releases.
+
+Each implements `Source`. `inventory.py` decides which of them to build. Paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.json import text_digest
+from kagent_render.manifests.objects import get_field, get_list, walk_strings
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.builder import Builder
+from kagent_render.sources.built import BuildError, may_be_source, split_stream, with_metadata
+from kagent_render.sources.checkout import CHART_FILE, Checkout, parent_paths, resolve_path
+from kagent_render.sources.deployers import find_deployers
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.helm import ChartBuild, FetchChart
+from kagent_render.sources.helm_templates import is_cluster_independent, without_prompt_text
+from kagent_render.sources.kustomize import DroppedEntry
+from kagent_render.sources.parsing import (
+    mentions_compiled_version,
+    mentions_deployer,
+    mentions_kagent,
+    parse_values,
+)
+from kagent_render.sources.references import ObjectGraph, is_agent
+from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
+from kagent_render.sources.secrets import without_comments
+from kagent_render.sources.substitution import list_variables
+
+_ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
+"""The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
+_FIELDS_WITHOUT_EDITS: Final = (
+    "apiversion",
+    "kind",
+    "metadata",
+    "resources",
+    "bases",
+    "configmapgenerator",
+    "secretgenerator",
+    "generatoroptions",
+    "helmglobals",
+)
+_RENAMES: Final = re.compile(rb"(?i)nameprefix|namesuffix|generator|replacements|/metadata/name|name:.*\$\{")
+_CONDITION: Final = re.compile(rb"\{\{-?\s*(if|with|range|define|block)\b|ternary")
+_READ_THE_DIFF: Final = "read the diff, and check what it does to agents"
+
+
+@dataclass(frozen=True)
+class Gap:
+    """Something that may hold an agent or an agent's dependency, and that could not be built.
+
+    Attributes:
+        path: The file that defines it.
+        inputs: The files that feed it.
+        content: Everything that decides what it deploys. If this is equal in two versions, the gap is
+            unchanged. It may contain secrets, so it is only ever compared.
+        restricts: Whether deleting it can add access, as deleting a values file restores a chart's defaults.
+    """
+
+    path: str
+    reason: Reason
+    message: str
+    remedy: str
+    inputs: frozenset[str]
+    content: object = field(repr=False)
+    restricts: bool = False
+
+
+@dataclass
+class Needs:
+    """What the agents that have been found so far refer to.
+
+    Attributes:
+        reached: The objects that they depend on, whether built or only written.
+        names: The words of each name that nothing is known to provide.
+        releases: The labels of the releases that may provide a missing Service.
+    """
+
+    reached: set[Document]
+    names: list[set[str]]
+    releases: set[str]
+
+
+@dataclass
+class Context:
+    """One version of a repository, and the means to build its sources.
+
+    Attributes:
+        graph: The objects that are known so far.
+        owners: The sources of each object in `graph`.
+        candidates: The known kustomize builds, which may deploy ConfigMaps with Flux variables.
+    """
+
+    checkout: Checkout
+    finder: Finder
+    is_skipped: Callable[[str], bool]
+    fetch: FetchChart
+    graph: ObjectGraph = field(default_factory=lambda: ObjectGraph(()))
+    owners: dict[Document, list[Source]] = field(default_factory=dict)
+    candidates: list[Candidate] = field(default_factory=list)
+
+    def closeness(self, source: Source, document: Document) -> tuple[int, bool, int]:
+        """Rank the copies of an object by how likely each is to be deployed together with `source`."""
+        ranks = []
+        for owner in self.owners.get(document, ()):
+            shared_parents = len(set(owner.chain) & set(source.chain))
+            shared_directories = len(set(parent_paths(owner.path)) & set(parent_paths(source.path)))
+            ranks.append((shared_parents, owner.is_plain == source.is_plain, shared_directories))
+        return max(ranks, default=(0, False, 0))
+
+
+def split_words(text: str) -> set[str]:
+    """Return the words of a text. A name that a build assembles from parts consists of its inputs' words."""
+    return set(re.findall(r"[a-z0-9]+", text.lower()))
+
+
+class Source:
+    """Something that yields Kubernetes objects.
+
+    Attributes:
+        label: Names the source in messages, and identifies it in both versions of the repository.
+        identity: The label, and all that the build depends on besides `inputs` and Flux variables.
+        path: The file that defines it.
+        inputs: The files that it reads.
+        parent: The source that deploys `definition`.
+        definition: The Flux or Argo CD object, or the kustomization with `helmCharts`, that defines it.
+        objects: The built objects. Until `build` succeeds, these are the objects as they are written.
+        settings: The parts of `definition` that decide where the objects come from and go.
+        is_tried: Whether `build` has been called.
+        is_built: Whether it succeeded.
+        matters: Whether an agent may depend on this source. If not, its gaps are ignored.
+    """
+
+    is_plain = False
+    """Whether nothing in the repository says how the objects are deployed."""
+    is_remote = False
+    """Whether building needs a download."""
+
+    def __init__(
+        self, context: Context, label: str, path: str, parent: Source | None, definition: Document | None
+    ) -> None:
+        self.context, self.checkout = context, context.checkout
+        self.label, self.path, self.parent, self.definition = label, path, parent, definition
+        self.chain: tuple[Source, ...] = (*parent.chain, self) if parent else (self,)
+        self.identity = label, ""
+        self.inputs: set[str] = set()
+        self.objects: list[Document] = []
+        self.settings: list[Document] = []
+        self.gaps: list[Gap] = []
+        self.is_tried = self.is_built = self.matters = False
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """The labels of the outermost source and this one. Two clusters can deploy the same source."""
+        return self.chain[0].label, self.label
+
+    def deploys_others(self) -> bool:
+        """Return whether the objects may include Flux or Argo CD objects that read more files."""
+        return False
+
+    def list_releases(self) -> list[HelmSource]:
+        """Return the Helm releases among `objects`."""
+        return [
+            release for document in self.objects for release in find_releases(self.context, document, self)
+        ]
+
+    def list_prerequisites(self) -> list[Source]:
+        """Return the sources to build before this one."""
+        return []
+
+    def list_claimed(self) -> set[str]:
+        """Return the inputs that are not deployed as they are written."""
+        return self.inputs
+
+    def list_read(self) -> set[str]:
+        """Return the inputs whose whole effect shows in `objects` or `gaps`."""
+        return self.list_claimed() if self.objects else set()
+
+    def list_variables(self) -> set[str]:
+        """Return the Flux variables whose values come from outside `inputs`."""
+        return set()
+
+    def is_needed(self, needs: Needs) -> bool:
+        """Return whether the source may define an agent, or something that an agent refers to."""
+        return not needs.reached.isdisjoint(self.objects)
+
+    def build(self) -> None:
+        """Set `objects`, `settings`, `gaps` and `is_built`."""
+        self.is_built = True
+
+    def digest_secret(self, secret: Document) -> str:
+        """Return a digest of a Secret's values, which are not part of `objects`. Never show or store it."""
+        parts: list[object] = []
+        for path in sorted(self.inputs):
+            for text in split_stream(self.checkout.peek(path).decode(errors="replace")):
+                for written in parse_secrets(text):
+                    if written in (secret.ref.name or ""):  # A build may add a prefix or a suffix.
+                        parts.append(without_comments(text))
+        for kustomization in self.checkout.documents(secret.path):
+            for generator in get_list(kustomization.value, "secretGenerator"):
+                if str(get_field(generator, "name")) in (secret.ref.name or ""):
+                    parts += [generator, *self._read_named(posixpath.dirname(secret.path), generator)]
+        return text_digest(repr(parts))
+
+    def _read_named(self, directory: str, value: object) -> Iterator[bytes]:
+        """Yield the content of each file that a string in `value` names, as `PATH` or `KEY=PATH`."""
+        for text in walk_strings(value):
+            path = resolve_path(directory, text.rpartition("=")[2])
+            if path and not self.context.is_skipped(path):
+                yield self.checkout.peek(path)
+
+    def _read_inputs(self) -> list[bytes]:
+        return [self.checkout.peek(path) for path in sorted(self.inputs)]
+
+    def _add_gap(
+        self, error: Diagnostic | tuple[str, str], content: object, inputs: Iterable[str] = ()
+    ) -> None:
+        """Record a gap for a build error, or for a message and remedy."""
+        if isinstance(error, tuple):
+            error = Diagnostic(Reason.BUILD_UNSUPPORTED, error[0], hint=error[1])
+        files = {self.path, *(inputs or self.inputs)}
+        self.gaps.append(
+            Gap(
+                self.path,
+                error.reason,
+                error.message,
+                error.hint or _READ_THE_DIFF,
+                frozenset(files),
+                content,
+            )
+        )
+
+    def _describe_origin(self, **fields: object) -> list[Document]:
+        if self.definition is None or not self.definition.ref.name:
+            return []
+        metadata = {"name": self.definition.ref.name, "namespace": self.definition.ref.namespace}
+        spec = {name: get_field(self.definition.value, "spec", name) for name in _ORIGIN_FIELDS}
+        return [
+            replace(
+                self.definition,
+                value={**self.definition.value, "metadata": metadata, "spec": {**spec, **fields}},
+            )
+        ]
+
+
+def parse_secrets(text: str) -> list[str]:
+    """Return the names in a YAML document that defines or patches a Secret, up to the first variable."""
+    if not re.search(r"""(?m)^[\s{-]{0,4}["']?kind["']?: *["']?Secret\b""", text):
+        return []
+    return re.findall(r"""\bname["']?: *["']?([\w.-]*)""", text) or [""]
+
+
+class FileSource(Source):
+    """A manifest that no build includes. It counts as deployed as it is written."""
+
+    is_plain = True
+
+    def __init__(self, context: Context, path: str) -> None:
+        super().__init__(context, path, path, None, None)
+        self.inputs = {path}
+        self.objects = [document for document in self.checkout.documents(path) if is_object(document)]
+
+
+def is_object(document: Document) -> bool:
+    """Return whether a YAML mapping is a Kubernetes object, unlike Helm values."""
+    return bool(document.ref.kind and document.ref.api_version)
+
+
+class KustomizeSource(Source):
+    """A kustomization, or a Flux Kustomization or Argo CD Application that builds a directory."""
+
+    def __init__(self, context: Context, candidate: Candidate, parent: Source | None) -> None:
+        definition = candidate.deployer.document if candidate.deployer else None
+        label = (
+            f"{candidate.path} ({definition.ref.name})" if definition else posixpath.dirname(candidate.path)
+        )
+        super().__init__(context, label or ".", candidate.path, parent, definition)
+        self.candidate = candidate
+        self._options = candidate.deployer.options if candidate.deployer else {}
+        self.identity = (
+            self.label,
+            json.dumps(
+                [self._options, get_field(definition and definition.value, "spec", "destination")],
+                sort_keys=True,
+            ),
+        )
+        self._is_foreign = context.finder.is_foreign(candidate)
+        if self._is_foreign:
+            return
+        context.candidates.append(candidate)
+        self.inputs = set(candidate.plan.inputs)
+        namespace = get_field(candidate.plan.rewritten, candidate.plan.path, 0, "namespace")
+        for path in sorted(candidate.plan.resources):
+            for written in filter(is_object, self.checkout.documents(path)):
+                # An inner kustomization may set any namespace, and None matches all of them.
+                moved = with_metadata(written, {"namespace": namespace})
+                self.objects.append(moved if candidate.plan.transforms else written)
+
+    @cached_property
+    def _text(self) -> bytes:
+        edits = self.candidate.deployer.edits if self.candidate.deployer else None
+        options = repr(
+            [edits, self._options.get("path"), get_field(self._options, "postBuild", "substitute")]
+        )
+        return b"\n".join([options.encode(errors="replace"), *self._read_inputs()])
+
+    @cached_property
+    def _mentions_kagent(self) -> bool:
+        return mentions_kagent(self._text)
+
+    @cached_property
+    def _words(self) -> set[str]:
+        """The words from which the build may assemble names that `objects` do not have yet."""
+        may_rename = self.candidate.plan.dropped or _RENAMES.search(self._text)
+        return split_words(self._text.decode(errors="replace")) if may_rename else set()
+
+    def deploys_others(self) -> bool:
+        """See `Source`."""
+        return any(map(find_deployers, self.objects))
+
+    def list_releases(self) -> list[HelmSource]:
+        """Return the releases among `objects`, and those in the kustomizations' `helmCharts`."""
+        releases = super().list_releases()
+        for path in sorted({entry.owner.path for entry in self.candidate.plan.dropped.values()}):
+            for kustomization in self.checkout.documents(path):
+                releases += find_releases(self.context, kustomization, self)
+        return releases
+
+    def list_read(self) -> set[str]:
+        """See `Source`."""
+        read = set(self.inputs)
+        plan, built = self.candidate.plan, list(filter(is_agent, self.objects))
+        for path in self.inputs if self.is_built else ():
+            written = (
+                self.checkout.documents(path)
+                if path in plan.resources or path.endswith(MANIFEST_SUFFIXES)
+                else []
+            )
+            # A file can pose as a patch, or be patched away, while something else applies it as it is.
+            is_lost = any(
+                is_agent(agent) and not any(may_be_source(agent, result) for result in built)
+                for agent in written
+                if plan.transforms
+            )
+            if is_lost or (path in plan.resources and not any(map(is_object, written))):
+                read.discard(path)
+        return read
+
+    def list_variables(self) -> set[str]:
+        """See `Source`."""
+        if not get_field(self._options, "postBuild", "substituteFrom"):
+            return set()
+        inline = as_mapping(get_field(self._options, "postBuild", "substitute"))
+        return list_variables(self._text.decode(errors="replace")) - inline.keys()
+
+    def is_needed(self, needs: Needs) -> bool:
+        """See `Source`."""
+        return (
+            super().is_needed(needs)
+            or self._mentions_kagent
+            or any(name <= self._words for name in needs.names)
+        )
+
+    def build(self) -> None:
+        """See `Source`."""
+        plan = self.candidate.plan
+        if (
+            self.definition
+            and plan.path
+            and (self._is_foreign or not (plan.resources or plan.errors or plan.dropped))
+        ):
+            self._add_other_repository()
+            return
+        builder = Builder(self.context.finder, lambda _: True)
+        # Flux variables come from a ConfigMap in the same cluster, if that has one.
+        cluster = [source.candidate for source in self.chain if isinstance(source, KustomizeSource)]
+        peers = self.context.finder.descend(cluster[0]) if self.parent else self.context.candidates
+        self.is_built = builder.add_one(self.candidate, peers, listed=True) is not None
+        entry = builder.entrypoints[0]
+        if self.is_built:
+            self.objects = list(filter(is_object, entry.documents))
+        others = get_list(self.definition.value, "spec", "sources") if self.definition else []
+        self.settings = self._describe_origin(
+            repoURL=self._options.get("repoURL"),
+            targetRevision=self._options.get("targetRevision"),
+            # If several sources of an Application define an object, the last one wins.
+            sources=[source for source in others if source is not self._options and get_field(source, "path")]
+            or None,
+            # A second copy of the ConfigMap could stand in for the one that is really deployed.
+            substituteFrom=list(entry.variable_files) if self.list_variables() else None,
+        )
+        # A warning about `kind` means that we cannot tell what one of the objects is.
+        problems = [problem for problem in builder.diagnostics if problem.is_error or problem.field == "kind"]
+        if problems:
+            variables = [self.checkout.peek(path) for path in entry.variable_files]
+            self._add_gap(
+                problems[0], [self._text, variables, self._options], {*self.inputs, *entry.variable_files}
+            )
+            self.matters |= problems[0].reason is Reason.VARIABLE_UNRESOLVED and self.is_built
+        for error, dropped in plan.dropped.items():
+            self._add_dropped(error, dropped)
+
+    def _add_other_repository(self) -> None:
+        reference = self._options.get("sourceRef")
+        sources = self.context.graph.find(
+            str(get_field(reference, "kind")), None, str(get_field(reference, "name"))
+        )
+        content = [self._options, [source.value.get("spec") for source in sources]]
+        if self._is_foreign or not self.checkout.files(posixpath.dirname(self.candidate.plan.path)):
+            error = "this deploys a path that is not in this repository", "review the repository that has it"
+            self._add_gap(error, content, [source.path for source in sources])
+
+    def _add_dropped(self, error: Diagnostic, dropped: DroppedEntry) -> None:
+        """Record a gap for a remote base, plugin or chart that kustomize ran without."""
+        files = sorted(dropped.inputs)
+        content: list[object] = [dropped.value, *map(self.checkout.peek, files)]
+        edits, edit_files = self._list_edits(dropped.owner.path)
+        inputs = [dropped.owner.path, *files, *edit_files]
+        owner_text = b"\n".join([dropped.owner.path.encode(), *map(self.checkout.peek, dropped.owner.inputs)])
+        if dropped.key == "helmcharts":
+            # The chart is a source of its own, but kustomize would go on to edit its objects.
+            if edits:
+                self._add_gap(
+                    ("kustomize's edits to the objects of `helmCharts` are not built", _READ_THE_DIFF),
+                    edits,
+                    inputs,
+                )
+        elif dropped.owner is self.candidate.plan or mentions_kagent(owner_text):
+            self._add_gap(error, [content, edits], inputs)
+        elif any(map(is_agent, self.objects)):
+            # Another application in the same build: adding a remote base counts, but upgrading it does not.
+            self._add_gap(error, [dropped.owner.path, re.sub(r"[\d.]+", "", str(dropped.value))], inputs)
+
+    def _list_edits(self, owner: str) -> tuple[list[object], list[str]]:
+        """Return the patches and other edits that apply to the objects of `owner`, and their files."""
+        plan = self.candidate.plan
+        edits: list[object] = []
+        for path, values in plan.rewritten.items():
+            fields = as_mapping(get_field(values, 0))
+            is_above = any(owner in other.plan.inputs for other in self.context.finder.candidates(path))
+            if is_above or path == plan.path or fields.get("kind") == "Component":
+                for key, value in fields.items():
+                    if value and key not in _FIELDS_WITHOUT_EDITS:
+                        edits += [key, value, *self._read_named(posixpath.dirname(path), value)]
+        return edits, [*plan.patches, *plan.rewritten]
+
+
+def find_releases(context: Context, definition: Document, parent: Source | None) -> list[HelmSource]:
+    """Return a source for each Helm release that an object or a kustomization defines."""
+
+    def find(kind: str, namespace: str | None, name: str) -> Sequence[Document]:
+        copies = context.graph.find(kind, namespace, name)
+        return (
+            sorted(copies, key=lambda copy: context.closeness(parent, copy), reverse=True)
+            if parent
+            else copies
+        )
+
+    sources = []
+    for release in read_releases(context.checkout, definition, find):
+        names = ", ".join(dict.fromkeys(filter(None, (release.name, release.chart_name))))
+        sources.append(HelmSource(context, f"{definition.path} ({names})", release, parent, definition))
+    return sources
+
+
+class HelmSource(Source):
+    """A release of a local or remote chart. Without a `definition`, its values may be incomplete."""
+
+    def __init__(
+        self,
+        context: Context,
+        label: str,
+        release: Release,
+        parent: Source | None = None,
+        definition: Document | None = None,
+    ) -> None:
+        super().__init__(context, label, release.position.path, parent, definition)
+        self.release = release
+        self.identity = (
+            label,
+            repr([release.chart, release.namespace, release.values, release.flags, release.post_renderers]),
+        )
+        self.is_remote = isinstance(release.chart, RemoteChart)
+        self._chart_files = self._list_chart(release.chart) if isinstance(release.chart, str) else []
+        self.inputs = {*self._chart_files, *release.values_files}
+        self._build = ChartBuild(self.checkout, release, label, context.is_skipped, self._fetch)
+
+    def _list_chart(self, top: str) -> list[str]:
+        """List the files of a chart and its `file://` dependencies."""
+        directories, files = [top], []
+        for directory in directories:
+            files += [*self.checkout.files(directory), *self.checkout.links(directory)]
+            for chart in self.checkout.documents(posixpath.join(directory, CHART_FILE)):
+                for text in walk_strings(chart.value.get("dependencies")):
+                    path = resolve_path(directory, text.removeprefix("file://"))
+                    if text.startswith("file://") and path is not None and path not in directories:
+                        directories.append(path)
+        return [
+            path for path in files if not self.context.is_skipped(path) and not path.endswith("README.md")
+        ]
+
+    def _fetch(self, chart: RemoteChart) -> bytes:
+        # An edited chart is always built, but only one that agents may depend on justifies a download.
+        if not self.matters:
+            raise RenderError("no agent was known to need it")
+        if not chart.repository:
+            raise RenderError(
+                "its source is not a chart repository in Git", "commit its HelmRepository or OCIRepository"
+            )
+        return self.context.fetch(chart)
+
+    @cached_property
+    def _values(self) -> list[object]:
+        """The parsed values, starting with a local chart's defaults, so that comments do not count."""
+        release = self.release
+        defaults = [posixpath.join(release.chart, "values.yaml")] if isinstance(release.chart, str) else []
+        texts = [
+            self.checkout.peek(entry) if isinstance(entry, str) else entry
+            for entry in (*defaults, *release.values)
+        ]
+        return [parse_values(text) for text in texts]
+
+    @cached_property
+    def _text(self) -> bytes:
+        release = self.release
+        names = repr([release.name, release.chart, release.values, release.flags]).encode(errors="replace")
+        return b"\n".join([names, *self._read_inputs()])
+
+    def list_prerequisites(self) -> list[Source]:
+        """Return the sources of the release's definition, its repository and its values."""
+        owners = [
+            owner for document in self.release.objects for owner in self.context.owners.get(document, ())
+        ]
+        return [*self.chain[:-1], *owners]
+
+    def list_claimed(self) -> set[str]:
+        """Return the files that Helm uses. A chart's directory may also hold manifests and other values."""
+        templates = [path for path in self._chart_files if self.checkout.find_chart(path) is not None]
+        data = re.findall(rb'Files\.\w+[^"}]*"([^"%*]+)', b"\n".join(map(self.checkout.peek, templates)))
+        names = [
+            "/Chart.",
+            "/values.yaml",
+            "/values.schema.json",
+            "/crds/",
+            *(f"/{name.decode(errors='replace')}" for name in data),
+        ]
+        used = [path for path in self._chart_files if any(name in f"/{path}" for name in names)]
+        return {*templates, *used, *self.release.values_files}
+
+    def list_read(self) -> set[str]:
+        """See `Source`."""
+        # The values of an unrelated chart are accounted for, unless they pass it kagent objects.
+        return {
+            path
+            for path in self.list_claimed()
+            if self.is_tried or not mentions_compiled_version(self.checkout.peek(path))
+        }
+
+    def may_provide(self, name: str) -> bool:
+        """Return whether a Service is named after the release or its chart, or by its values."""
+        release = self.release
+        if f"-{release.name or release.chart_name}-" in f"-{name}-" or name in (
+            release.chart_name,
+            *walk_strings(self._values),
+        ):
+            return True
+        return not self.is_remote and f"name: {name}".encode() in self._text
+
+    def deploys_others(self) -> bool:
+        """See `Source`."""
+        return not self.is_remote and mentions_deployer(self._text)
+
+    def is_needed(self, needs: Needs) -> bool:
+        """See `Source`."""
+        if self.label in needs.releases or super().is_needed(needs):
+            return True
+        if isinstance(self.release.chart, RemoteChart):
+            is_listed = self.definition is None
+            return is_listed or is_kagent_chart(self.release.chart.name)
+        return mentions_kagent(self._text)
+
+    def build(self) -> None:
+        """See `Source`."""
+        release = self.release
+        # A chart from another address is another program, whatever it prints here.
+        self.settings = self._describe_origin(repository=release.origin)
+        options = [release.name, release.namespace, release.flags, release.post_renderers, release.origin]
+        inputs = {*self.inputs, *(document.path for document in release.objects)}
+        for reference, copies in release.unread_values:
+            secrets = [(copy.value, self.context.owners[copy][0].digest_secret(copy)) for copy in copies]
+            error = (
+                "this release takes values from a Secret, or from outside Git",
+                "keep only credentials there",
+            )
+            self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)])
+        everything = [
+            release.chart,
+            options,
+            self._values,
+            self._read_inputs() if self._chart_files else None,
+        ]
+        try:
+            self.objects = list(filter(is_object, self._build.run()))
+        except BuildError as failure:
+            specs = [
+                document.value.get("spec") for document in (self.definition, *release.objects) if document
+            ]
+            self._add_gap(
+                failure.diagnostics[0],
+                [everything, specs if release.problem or not release.origin else None],
+                inputs,
+            )
+            return
+        self.is_built = True
+        for dependency, problem in self._build.missing:
+            keys = [str(dependency.get("alias") or dependency.get("name")), "global", "tags"]
+            conditions = [
+                name.strip().split(".") for name in str(dependency.get("condition") or "").split(",")
+            ]
+            values = [
+                get_field(layer, *path)
+                for layer in self._values
+                for path in (*([key] for key in keys), *conditions)
+            ]
+            self._add_gap(
+                problem,
+                [dependency, options, values],
+                (path for path in inputs if "/templates/" not in f"/{path}"),
+            )
+        self._add_cluster_gaps(everything, inputs)
+
+    def _read_code(self, paths: Iterable[str]) -> list[object]:
+        return [without_prompt_text(self.checkout.peek(path)) for path in paths]
+
+    def _add_cluster_gaps(self, everything: object, inputs: set[str]) -> None:
+        """Record the ways in which the deployer's build could print objects that ours did not."""
+        templates = [path for path in self._chart_files if self.checkout.find_chart(path) is not None]
+        templates = [path for path in templates if not path.endswith("NOTES.txt")]
+        if not is_cluster_independent(map(self.checkout.peek, templates)):
+            message = "the chart may render differently in the cluster, for example through `lookup` or `tpl`"
+            self._add_gap((message, _READ_THE_DIFF), everything, inputs)
+        # Many remote charts run values as templates.
+        strings = [*walk_strings(self._values), *self.release.flags]
+        if code := [
+            text for text in strings if re.search(r"(?s)\{\{.*\b(if|with|range|lookup|ternary)\b", text)
+        ]:
+            self._add_gap(
+                ("a value is a template that may depend on the cluster", _READ_THE_DIFF), code, inputs
+            )
+        # We cannot check the templates in an archive, or tell whether the deployer uses a file that we skipped.
+        opaque = [
+            path
+            for path in self._chart_files
+            if path.endswith((".tgz", ".helmignore")) or "\\" in path or path not in self._build.inputs
+        ]
+        if opaque:
+            self._add_gap(
+                ("this part of the chart cannot be checked", _READ_THE_DIFF), self._read_code(opaque), opaque
+            )
+        conditional = [path for path in templates if _CONDITION.search(self.checkout.peek(path))]
+        if conditional and self.release.name is None:
+            message = (
+                "this template has conditions, and nothing says with which name and values it is installed"
+            )
+            remedy = (
+                "list the chart with its `release` and `values` in `spec.entrypoints` of kagent-render.yaml"
+            )
+            self._add_gap((message, remedy), self._read_code(conditional), conditional)
+
+    def digest_secret(self, secret: Document) -> str:
+        """See `Source`."""
+        return self._build.secret_digests.get(secret.ref.name or "", "")
