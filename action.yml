@@ -66,6 +66,7 @@ runs:
       INPUT_PATH: ${{ inputs.path }}
       INPUT_BASE: ${{ inputs.base }}
       INPUT_OUTPUT_BRANCH: ${{ inputs.output-branch }}
+      INPUT_DOWNLOAD_CHARTS: ${{ inputs.download-charts }}
       INPUT_FAIL_ON: ${{ inputs.fail-on }}
       INPUT_APPROVAL_LABEL: ${{ inputs.approval-label }}
       PULL_LABEL_ADDED: ${{ github.event.action == 'labeled' && github.event.label.name || '' }}

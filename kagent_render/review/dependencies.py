@@ -1,8 +1,8 @@
 """Compare the objects that an agent depends on, but that are not compiled into it.
 
-These are the workloads and gateways behind its MCP servers, its Secrets and whatever creates them, the objects
-that a chart gives it, and the Git sources that all of those come from. Everything here reads the inventories of
-the two versions and builds nothing. `fields.py` classifies each changed field.
+These are the workloads and gateways behind its MCP servers, its Secrets and whatever creates them, the
+objects that a chart gives it, and the Git sources that all of those come from. Everything here reads the
+inventories of the two versions and builds nothing. `fields.py` classifies each changed field.
 """
 
 from __future__ import annotations
@@ -122,21 +122,23 @@ class Dependencies:
     def _list_rivals(
         self, side: Side, agent: AgentVersion, own: Document, copies: Sequence[Document]
     ) -> Iterator[_Copy]:
-        """Yield the other definitions of a compiled object, since the cluster may get one of those instead."""
+        """Yield the other definitions of a compiled object, since the cluster may get one of those."""
         for copy in _list_copies(side, (document for document in copies if document not in side.compiled)):
             # A stray example does not replace an object that the agent's own build applies.
             if copy.source.is_plain and any(
                 not source.is_plain for source in self._head.find_sources(own) if source in agent.sources
             ):
                 continue
-            # An object that only one version compiles is reported with the agent that starts or stops using it.
+            # An object that only one version compiles is reported with the agent that starts or stops using
+            # it.
             if not self._is_compiled_there(self._head if side is self._base else self._base, copy):
                 yield copy
 
     def _is_compiled_there(self, other: Side, copy: _Copy) -> bool:
         ref = copy.document.ref
         twins = _list_copies(other, other.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""))
-        # A head's copy that has changed as well could be hiding behind a harmless one that is compiled instead.
+        # A head's copy that has changed as well could be hiding behind a harmless one that is compiled
+        # instead.
         return any(
             twin.document in other.compiled
             and (
@@ -164,7 +166,7 @@ class Dependencies:
     def _compare_copies_uncached(
         self, old: Sequence[_Copy], new: Sequence[_Copy], is_prompt: bool
     ) -> list[Change]:
-        """Compare each copy of one object with its predecessor: the copy from the same place, or one that left."""
+        """Compare each copy of an object with the old one from the same place, or else one that has left."""
 
         def place(copy: _Copy) -> object:
             return copy.source.place, copy.document.ref.namespace
@@ -323,7 +325,8 @@ def _read_content(
             if key not in ("apiVersion", "kind", "metadata", "status", "sops")
         }
     )
-    # Most labels matter only through selectors, whose results are compared. A Namespace's admit it to a model.
+    # Most labels matter only through selectors, whose results are compared. A Namespace's admit it to a
+    # model.
     for block in ("annotations", "labels") if document.ref.kind == "Namespace" else ("annotations",):
         content |= _without_bookkeeping({block: get_field(document.value, "metadata", block)})
     if policy := apply_policy(document):

@@ -1,7 +1,8 @@
 """Report changes to how an agent is deployed, which could make the reviewed agent differ from the real one.
 
 Git does not say which outermost build a cluster applies. A pull request could therefore widen the deployed
-overlay, and add a decoy on top that undoes the change. So a new build for an existing agent counts as widening.
+overlay, and add a decoy on top that undoes the change. So a new build for an existing agent counts as
+widening.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Compare two versions of a Kubernetes object field by field.
 
-`RULES` lists the fields that are harmless or have a direction. A change to any other field is widening, whatever
-its depth, so a field that Kubernetes or kagent adds later cannot pass unnoticed.
+`RULES` lists the fields that are harmless or have a direction. A change to any other field is widening,
+whatever its depth, so a field that Kubernetes or kagent adds later cannot pass unnoticed.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kagent_render.review.textdiff import config_diff
 from kagent_render.review.topics import Effect
 
 Rule = Callable[[Any, Any], Effect | None]
-"""Classifies a field's old and new value, either of which is None if absent. None means: look at its parts."""
+"""Classifies a field's old and new value, which are None if absent. If it returns None, the parts decide."""
 
 
 def _harmless(_old: Any, _new: Any) -> Effect:
@@ -56,9 +56,10 @@ _AGENT: Final = r"spec(\.declarative|\.template\.inline)?"
 
 RULES: Final[Mapping[str, Rule]] = {
     # When an object is reconciled, and how many copies run where, with how much memory.
-    r"spec\.(interval|retryInterval|timeout|refreshInterval|dependsOn|revisionHistoryLimit|strategy)": _harmless,
-    rf"{_POD}\.(replicas|nodeSelector|affinity|tolerations|topologySpreadConstraints|priorityClassName)": _harmless,
-    rf"{_POD}\.terminationGracePeriodSeconds": _harmless,
+    r"spec\.(interval|retryInterval|timeout|refreshInterval|dependsOn)": _harmless,
+    r"spec\.(revisionHistoryLimit|strategy)": _harmless,
+    rf"{_POD}\.(replicas|nodeSelector|affinity|tolerations|topologySpreadConstraints)": _harmless,
+    rf"{_POD}\.(priorityClassName|terminationGracePeriodSeconds)": _harmless,
     rf"{_CONTAINER}\.(resources\.(limits|requests)|imagePullPolicy)": _harmless,
     # A probe with `exec` runs a command, so it is not listed.
     rf"{_CONTAINER}\.\w+Probe\.(httpGet|tcpSocket|grpc|\w+Seconds|\w+Threshold)": _harmless,
@@ -88,7 +89,7 @@ RULES: Final[Mapping[str, Rule]] = {
     # Taking away a pull secret, or one of the servers behind a gateway.
     rf"{_POD}\.imagePullSecrets\[\]|spec\.mcp\.targets\[\]": _narrows_if(lambda _, new: new is None),
 }
-"""Maps a pattern for a field's path to its rule. `[]` stands for any item of a list whose items have names."""
+"""Maps a pattern for a field's path to its rule. `[]` stands for any named item of a list."""
 
 
 class FieldChange(NamedTuple):
@@ -99,7 +100,7 @@ class FieldChange(NamedTuple):
 
 
 def compare_fields(old: Any, new: Any, path: str = "") -> Iterator[FieldChange]:
-    """Yield every difference between two JSON values, with its effect. `path` is their place in the object."""
+    """Yield every difference between two JSON values, with its effect. `path` is where they are."""
     if old == new:
         return
     if (rule := _find_rule(path)) and (effect := rule(old, new)):

@@ -46,7 +46,7 @@ class Side:
 
     @cached_property
     def compiled(self) -> CompiledObjects:
-        """The objects that any project compiles, so that their changes are shown with that project's agents."""
+        """The objects that any project compiles, so that their changes are shown with its agents."""
         inferred = (document for project in self.inferred for document in project.documents)
         return CompiledObjects([*self.view.project_documents, *inferred])
 
@@ -141,8 +141,8 @@ Match = tuple[AgentVersion | None, AgentVersion | None]
 def match_agents(base: Sequence[AgentVersion], head: Sequence[AgentVersion]) -> Iterator[Match]:
     """Pair the agents of two versions.
 
-    An agent keeps its identity if its Harness or API version changes, or if it gains a `kagent-render.yaml`. If
-    several environments define it, each new definition is compared with the old one from the same place.
+    An agent keeps its identity if its Harness or API version changes, or if it gains a `kagent-render.yaml`.
+    If several environments define it, each new definition is compared with the old one from the same place.
     """
     namesakes: defaultdict[tuple[str, str], tuple[list[AgentVersion], list[AgentVersion]]] = defaultdict(
         lambda: ([], [])

@@ -15,8 +15,10 @@ from kagent_render.sources.inventory import has_changed
 from kagent_render.sources.kinds import Gap
 
 _SECRET_CONTENT: Final = re.compile(
-    rb"""(?m)^[\s{]{0,3}["']?kind["']?: *["']?Secret\b|stringData|[sS]ecretGenerator|kubernetes_secret|from-literal"""
-    rb"""|(?s:kind["']? *[:=] *["']?Secret\b.*\bdata["']? *[:=]|\bdata["']? *[:=].*kind["']? *[:=] *["']?Secret\b)"""
+    rb"""(?m)^[\s{]{0,3}["']?kind["']?: *["']?Secret\b"""
+    rb"""|stringData|[sS]ecretGenerator|kubernetes_secret|from-literal"""
+    rb"""|(?s:kind["']? *[:=] *["']?Secret\b.*\bdata["']? *[:=]"""
+    rb"""|\bdata["']? *[:=].*kind["']? *[:=] *["']?Secret\b)"""
 )
 _SOURCE_FILE: Final = re.compile(
     r"(?i)(\.(ya?ml|json|tf|tofu|hcl|(j|lib)sonnet|\w*te?m?pl\w*|j2|cue|k|nix|pkl|(ba)?sh|mk|md|lock)|file)$"

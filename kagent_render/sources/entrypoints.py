@@ -286,7 +286,7 @@ class Finder:
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
-                    "this ApplicationSet may deploy agents with a namespace or patches that the locks do not have",
+                    "this ApplicationSet may deploy agents with a namespace or patches that the locks lack",
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )

@@ -56,7 +56,7 @@ def _key(document: Document) -> tuple[object, ...]:
 
 
 class CompiledObjects:
-    """Tells whether an object of the inventory equals one that is compiled, perhaps with a default namespace."""
+    """Tells whether a deployed object equals one that is compiled, apart from a default namespace."""
 
     def __init__(self, documents: Iterable[Document]) -> None:
         self._by_name: defaultdict[tuple[str, str | None], list[Document]] = defaultdict(list)
@@ -81,7 +81,7 @@ def is_same_object(deployed: Document, compiled: Document) -> bool:
 def list_used(
     graph: ObjectGraph, agent: Document, rank: Callable[[Document], tuple[object, ...]] = lambda _: ()
 ) -> list[Document]:
-    """Return an agent and the objects that are compiled with it. Of several copies, the highest `rank` wins."""
+    """Return an agent and the objects that are compiled with it. The copy of highest `rank` wins."""
     used = {_key(agent): agent}
     pending = [agent]
     for document in pending:

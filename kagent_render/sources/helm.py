@@ -1,4 +1,4 @@
-"""Build a Helm release with `helm template`. Helm itself downloads nothing, and sees only a copy of the files."""
+"""Build a Helm release with `helm template`. Helm downloads nothing, and sees only a copy of the files."""
 
 from __future__ import annotations
 

@@ -311,7 +311,8 @@ def has_changed(base: Inventory, head: Inventory, path: str) -> bool:
 def complete_both(base: Inventory, head: Inventory) -> None:
     """Complete the inventories of two versions, so that they can be compared.
 
-    Every local source that differs is built too, because a patch or a variable can turn anything into an agent.
+    Every local source that differs is built too, because a patch or a variable can turn anything into an
+    agent.
     """
 
     @cache

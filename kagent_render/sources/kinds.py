@@ -659,7 +659,8 @@ class HelmSource(Source):
             self._add_gap(
                 ("a value is a template that may depend on the cluster", _READ_THE_DIFF), code, inputs
             )
-        # We cannot check the templates in an archive, or tell whether the deployer uses a file that we skipped.
+        # We cannot check the templates in an archive, or tell whether the deployer uses a file that we
+        # skipped.
         opaque = [
             path
             for path in self._chart_files

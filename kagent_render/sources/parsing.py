@@ -109,7 +109,7 @@ def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
 
 
 def mentions_kagent(data: bytes) -> bool:
-    """Return whether a text names kagent or kube-agents, other than in the names of this project's programs."""
+    """Return whether a text names kagent or kube-agents, other than in the names of our programs."""
     return bool(_KAGENT.search(_visible_text(data).lower()))
 
 

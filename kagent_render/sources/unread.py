@@ -268,7 +268,7 @@ def _names_kagent_chart(document: Document) -> bool:
 
 
 def _embeds_agents(document: Document) -> bool:
-    """Return whether an object has kagent's objects or chart inside it, as a ResourceSet or Helm values can."""
+    """Return whether an object has kagent's objects or chart inside it, as a ResourceSet can."""
     if (
         is_primary(document)
         or document.ref.kind == "CustomResourceDefinition"

@@ -80,6 +80,7 @@ def list_edits(target: str) -> dict[str, dict[str, Any]]:
     steps = [
         {"op": "add", "path": f"/{key}", "value": disguised[key]} for key in ("apiVersion", "kind", "spec")
     ]
+    steps.append({"op": "add", "path": "/metadata", "value": {"name": "model", "namespace": "prod"}})
     retype = {
         "resources": ["service.yaml"],
         "patches": [{"target": {"kind": "Service"}, "patch": json.dumps(steps)}],

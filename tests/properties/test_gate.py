@@ -89,6 +89,9 @@ def test_property_fails_without_the_output_rule(
     workspaces: dict[str, Path], bypass: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_render.review.diff.find_unexplained_output", lambda *_: {})
+    # The inventory would also notice the links, and the manifests that lost their project.
+    monkeypatch.setattr("kagent_render.review.diff.find_unreviewed", lambda *_: [])
+    monkeypatch.setattr("kagent_render.pipeline.inventory.infer_environments", lambda *_: [])
     assert smuggled_grants(workspaces["ate.dev/v1alpha1"], BYPASSES[bypass])
 
 

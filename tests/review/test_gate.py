@@ -174,6 +174,8 @@ def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, dire
     overlay = pull.repository / directory
     overlay.mkdir(parents=True)
     pull.replace("kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!excluded"]\n')
+    pull.commit()
+    pull.merge()
     for kind, image, widens in [
         ("Deployment", "a", False),
         ("ActorTemplate", "a", True),
