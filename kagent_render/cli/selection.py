@@ -80,9 +80,7 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
     """
     paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
     opened = (project for path in paths for project in _open(replace(options, path=path)))
-    projects = list(
-        {(project.root.directory, project.name, *project.agents): project for project in opened}.values()
-    )
+    projects = list({(project.title, *project.agents): project for project in opened}.values())
     known = {owner: name for project in projects for owner, name in project.agents.items()}
     selected: set[Owner] = set()
     for text in arguments:

@@ -143,7 +143,7 @@ class UnreadFinder:
         return gap
 
     def _find_named(self, origin: str, text: bytes) -> list[str]:
-        """Return the unread files that a text names. Of several with one name, take those nearest `origin`."""
+        """Return the unread files that a text names. Of namesakes, take those nearest `origin`."""
         found: list[str] = []
         for word in dict.fromkeys(_FILE_NAME.findall(text)):
             steps = word.decode().split("/")

@@ -114,7 +114,8 @@ def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
     assert job.run("review").returncode == 0
     (arguments,) = job.diffs
     assert " ".join(arguments) == (
-        "diff --offline --path . --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"
+        "diff --offline --path . --anonymous-charts"
+        " --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"
     )
     assert "2 agents change without affecting access" in job.summary
     assert job.outputs["changed"] == "true"

@@ -141,7 +141,7 @@ ON_KAGENT: dict[str, Case] = {
         {},
         {"config": {"sources": ["!clerk.yaml"]}},
         {"coverage"},
-        {"coverage"},
+        set(),
     ),
 }
 CASES = [
@@ -191,9 +191,12 @@ def test_credential_in_arguments_is_not_shown(tmp_path: Path) -> None:
         assert "hunter" not in shown
 
 
-def test_deleting_the_project_but_not_its_agents_widens(tmp_path: Path) -> None:
+def test_deleting_the_project_does_not_end_the_review(tmp_path: Path) -> None:
     commit_versions(tmp_path, {})
     shutil.rmtree(tmp_path / "rendered")
+    (tmp_path / "kagent-render.yaml").unlink()
+    assert run("diff", "--fail-on", "widening", cwd=tmp_path).status == 0
+    write_shop(tmp_path, workload(args=["--verbose"]))
     (tmp_path / "kagent-render.yaml").unlink()
     assert run("diff", "--fail-on", "widening", cwd=tmp_path).status == 1
 
