@@ -24,6 +24,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.tenants import SkillWithheldError
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore
@@ -96,6 +97,7 @@ class ClusterSource:
         self._store = store
         self._skills = skills
         self.state = AppliedState()
+        self.skill_errors: dict[AgentName, str] = {}
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
         """Return the agents in the cluster, or the previous result `before` if unchanged. Raises RefError."""
@@ -105,11 +107,15 @@ class ClusterSource:
             templates = {it: self._list(it) for it in _TEMPLATE_RESOURCES.values()}
         except KubernetesError as error:
             raise RefError("; ".join(filter(None, (error.message, error.hint)))) from None
+        self.skill_errors = {}
         known = {object_key(it.value): it for it in self.state.revisions}
         revisions = [self._verify(value, templates, known.get(key)) for key, value in values.items()]
         if self._skills is not None:
             self._skills.forget()
-        inputs = [f"{it.inputs} {isinstance(it.result, Failure)}" for it in revisions]
+        inputs = [
+            f"{applied.inputs} {isinstance(applied.result, Failure) and applied.result.message}"
+            for applied in revisions
+        ]
         inputs += map(_version, templates[ACTOR_TEMPLATES].values())  # An earlier revision may use them.
         version = f"cluster-{hashlib.sha256(str(inputs).encode()).hexdigest()[:32]}"
         self.state = AppliedState(version, revisions, templates)
@@ -194,9 +200,16 @@ class ClusterSource:
             return Failure(Condition.RESOLVED_REFS, "RevisionInvalid", f"{error}; {_APPLY_HINT}")
         try:
             return self._skills.attach(verified) if self._skills else verified
+        except SkillWithheldError as error:
+            message = f"cannot load a skill: {error.message}; {error.hint}"
         except RenderError as error:
-            message = f"cannot load a skill: {error.message}; give the server access to the skill's source"
-            return Failure(Condition.RESOLVED_REFS, "SkillUnavailable", message, is_final=False)
+            # The tenant reads the status, and the error can describe files that only the server may read.
+            self.skill_errors[verified.revision.agent] = error.message
+            message = (
+                "cannot load a skill: its source is unavailable or does not match the lock;"
+                " the server's operator can see why with `kagent-apply doctor`"
+            )
+        return Failure(Condition.RESOLVED_REFS, "SkillUnavailable", message, is_final=False)
 
 
 def _parse_lock(value: Object) -> Lock:

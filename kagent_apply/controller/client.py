@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import logging
+import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -13,6 +15,8 @@ from typing import Any, Final
 from kubernetes import client, config
 
 from kagent_apply.errors import ApplyError
+
+_LOGGER: Final = logging.getLogger(__name__)
 
 FIELD_MANAGER: Final = "kagent-apply"
 RBAC_HINT: Final = "grant the permissions in `kustomize/apply/cluster`"
@@ -146,7 +150,7 @@ def load_configuration(kubeconfig: Path | None, environment: Mapping[str, str]) 
     configuration.retries = False
     is_pod = bool(environment.get("KUBERNETES_SERVICE_HOST")) and _POD_TOKEN.is_file()
     path = kubeconfig or environment.get("KUBECONFIG") or Path.home() / ".kube" / "config"
-    load: Any = partial(config.load_kube_config, str(path), persist_config=False)
+    load: Any = partial(_load_kubeconfig, str(path))
     if is_pod and kubeconfig is None:
         load, path = config.load_incluster_config, _POD_TOKEN
     try:
@@ -154,4 +158,24 @@ def load_configuration(kubeconfig: Path | None, environment: Mapping[str, str]) 
     except Exception:  # A malformed file can make the loader raise any exception.
         hint = "check the file and its current context with `kubectl --kubeconfig`"
         raise KubernetesError(f"cannot load the cluster's credentials from `{path}`", hint) from None
+    if not configuration.verify_ssl:
+        _LOGGER.warning("the kubeconfig sets `insecure-skip-tls-verify`, so the API server is not verified")
+        warnings.filterwarnings("ignore", "Unverified HTTPS request")  # urllib3 repeats it for each request.
     return configuration
+
+
+def _load_kubeconfig(path: str, client_configuration: Any) -> None:
+    """Load a kubeconfig. Read its `tokenFile` for each request, because the library reads it only once."""
+    library: Any = config.kube_config
+    merged = library.KubeConfigMerger(path).config
+    loader = library.KubeConfigLoader(merged, config_base_path=None)
+    loader.load_and_set(client_configuration)
+    name = loader.current_context["context"].get("user")
+    user = merged["users"].get_with_name(name, safe=True) if name else None
+    if user and (token_file := user["user"].safe_get("tokenFile")):
+        token_path = Path(user.path).parent / token_file
+
+        def read_token(configuration: Any) -> None:
+            configuration.api_key["BearerToken"] = f"Bearer {token_path.read_text().strip()}"
+
+        client_configuration.refresh_api_key_hook = read_token

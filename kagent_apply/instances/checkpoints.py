@@ -19,7 +19,7 @@ from kagent_apply.instances.errors import (
 )
 from kagent_apply.instances.events import Phase
 from kagent_apply.instances.lease import LeaseLostError
-from kagent_apply.instances.service import Operations, new_instance_id
+from kagent_apply.instances.service import Operations, new_instance_id, require_unblocked
 from kagent_apply.instances.steps import StepContext, describe_member, instance_name, require_snapshots
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState, plan_checkpoint
@@ -146,6 +146,7 @@ class Checkpoints:
     def _run(self, instance: Instance, request_id: str, waiter: Waiter) -> bool:
         """Create a checkpoint and wait for it. Return False if another request got to the instance first."""
         executor, name = self._executor, instance_name(instance)
+        require_unblocked(instance)  # A fork would continue the conversation.
         outcome = begin(Operation.CHECKPOINT, instance.status)
         if isinstance(outcome, Rejected):
             raise from_rejection(outcome)

@@ -24,6 +24,8 @@ _RENEWAL_FAILURES: Final = FailureLog("cannot renew the lease of an operation")
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
 
+MAX_CONCURRENT_STARTS: Final = 8
+
 
 @dataclass(frozen=True, slots=True)
 class OperationLimits:
@@ -35,6 +37,7 @@ class OperationLimits:
         step_timeout: Timeout for starting or suspending an actor. Other Substrate calls that time out are
             retried for this long in total.
         workers: Number of worker threads.
+        concurrent_starts: How many actors of one instance start at once.
         max_operations: Maximum number of running and queued operations.
         max_recovering: Maximum number of interrupted operations to resume in the background at once.
         recovery_interval: Maximum time between scans for unfinished operations without a valid lease.
@@ -45,6 +48,7 @@ class OperationLimits:
     rpc_timeout: float = 10.0
     step_timeout: float = 120.0
     workers: int = 32
+    concurrent_starts: int = MAX_CONCURRENT_STARTS
     max_operations: int = 1000
     max_recovering: int = 8
     recovery_interval: float = 5.0

@@ -34,7 +34,7 @@ from kagent_apply.instances.steps import DrainTasks, instance_name
 from kagent_apply.instances.updates import begin_update, check_update
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.model.checkpoint import as_fork
-from kagent_apply.model.errors import DriverError
+from kagent_apply.model.errors import DriverError, Reason, StatusCode
 from kagent_apply.model.instance import (
     Instance,
     InstanceName,
@@ -42,6 +42,7 @@ from kagent_apply.model.instance import (
     Operation,
     PreparedRevision,
     Reservation,
+    State,
     plan_members,
 )
 from kagent_apply.model.lifecycle import (
@@ -132,6 +133,12 @@ class Operations:
         """Resume a SUSPENDED instance and wait until it is READY."""
         return self._change(Operation.RESUME, creator, name, timeout)
 
+    def set_blocked(self, instance: Instance, *, blocked: bool) -> bool:
+        """Forbid or allow resuming a SUSPENDED instance. Return False if it has changed or is changing."""
+        if instance.status.state is not State.SUSPENDED or instance.status.operation is not None:
+            return False
+        return self.executor.store.replace(instance, replace(instance, blocked=blocked), None) is not None
+
     def delete(
         self, creator: str, name: InstanceName, timeout: float, *, idle_since: datetime | None = None
     ) -> Instance:
@@ -211,6 +218,8 @@ class Operations:
                 instance = self.executor.store.instance(name)
                 if instance is not None and instance.creator != creator:
                     instance = None
+                if instance is not None and operation is Operation.RESUME:
+                    require_unblocked(instance)
                 outcome = self._decide(operation, instance)
                 if instance is None or not isinstance(outcome, Claimed):
                     result = self._resolve_without_claim(instance, outcome, waiter)
@@ -334,6 +343,13 @@ class Operations:
             updated_at=now,
         )
         return as_fork(instance, request.source) if request.source else instance
+
+
+def require_unblocked(instance: Instance) -> None:
+    """Raise OperationError if an operator has suspended the instance."""
+    if instance.blocked:
+        message, hint = "an operator suspended this instance", "ask an operator to resume it"
+        raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE, message, hint)
 
 
 def new_instance_id(now: datetime) -> str:

@@ -1,8 +1,7 @@
 """The steps that create, suspend, resume, update and delete an instance's actors.
 
-The actors of Dedicated sub-agents start before their parent's actor and stop after it, so a running agent
-can always reach its sub-agents. Every step is idempotent, and an interrupted operation restarts from the
-beginning.
+An instance's actors start together, and it accepts messages once all of them run. A parent stops before its
+Dedicated sub-agents. Every step is idempotent, and an interrupted operation restarts from the beginning.
 """
 
 from __future__ import annotations
@@ -518,7 +517,7 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
         _call_existing(context, members[path], Phase.SUSPEND, call)
 
     try:
-        start_together(restricted, start, release, context.clock)
+        start_together(restricted, start, release, context.clock, context.limits.concurrent_starts)
     except PoolFullError as error:
         # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:

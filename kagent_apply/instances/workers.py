@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from contextvars import copy_context
 from dataclasses import dataclass
 from threading import Lock
 from typing import Final
 
 from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
-from kagent_apply.instances.lease import Clock
+from kagent_apply.instances.lease import MAX_CONCURRENT_STARTS, Clock
 from kagent_apply.model.errors import DriverError, PoolFullError
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -39,7 +41,11 @@ _MAX_JITTER_SECONDS: Final = 1.0
 
 
 def start_together(
-    actors: dict[str, Actor], start: Callable[[str], Actor], suspend: Callable[[str], object], clock: Clock
+    actors: dict[str, Actor],
+    start: Callable[[str], Actor],
+    suspend: Callable[[str], object],
+    clock: Clock,
+    concurrency: int = MAX_CONCURRENT_STARTS,
 ) -> None:
     """Start an instance's actors. If the worker pool is full, suspend those that are already running.
 
@@ -53,6 +59,7 @@ def start_together(
         start: Starts the actor at a sub-agent path and returns it.
         suspend: Suspends the actor at a sub-agent path.
         clock: The source of the random delay.
+        concurrency: How many actors the first attempt starts at once. Retries start one at a time.
 
     Raises:
         PoolFullError: There are too few workers. The caller should retry after a delay. If an actor could
@@ -65,7 +72,7 @@ def start_together(
     key = next(iter(actors.values())).name
     try:
         if (previous := _WAITING.pop(key, None)) is None or group.holding_workers():
-            _first_attempt(group, clock)
+            _first_attempt(group, clock, concurrency)
             return
         with _take_turn(_UNSTARTED_WAIT_SECONDS) as has_turn:
             if not has_turn:
@@ -89,9 +96,19 @@ class _Group:
     def holding_workers(self) -> list[str]:
         return [path for path, actor in self.actors.items() if actor.state in _STATES_WITH_WORKER]
 
-    def start_all(self) -> None:
-        for path in self.actors:
+    def start_all(self, concurrency: int = 1) -> None:
+        def start_one(path: str) -> None:
             self.actors[path] = self.start(path)
+
+        if concurrency == 1:
+            for path in self.actors:
+                start_one(path)
+            return
+        # Wait for every start, even after an error, to know which actors hold a worker.
+        with ThreadPoolExecutor(concurrency, "start") as threads:
+            starts = [threads.submit(copy_context().run, start_one, path) for path in self.actors]
+        for start in starts:
+            start.result()
 
     def start_all_or_release(self) -> None:
         try:
@@ -106,9 +123,9 @@ class _Group:
             raise
 
 
-def _first_attempt(group: _Group, clock: Clock) -> None:
+def _first_attempt(group: _Group, clock: Clock, concurrency: int) -> None:
     try:
-        group.start_all()
+        group.start_all(concurrency)
     except PoolFullError:
         if not group.holding_workers():
             raise

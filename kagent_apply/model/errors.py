@@ -123,6 +123,10 @@ class DriverRejectedError(DriverError):
     """
 
 
+class GoldenSnapshotError(DriverRejectedError):
+    """Substrate could not start and snapshot an ActorTemplate. The cause may be the image or the cluster."""
+
+
 class SnapshotUnusableError(DriverError):
     """A checkpoint's snapshot is missing, was replaced or is damaged, so no actor can start from it."""
 

@@ -230,6 +230,7 @@ class Instance:
 
     `revision` is the digest of the agent version that the instance runs. Timestamps are in UTC. If the
     instance is a fork, `forked_from` is the ID of its checkpoint, or of the instance that `/retry` left.
+    `blocked` means that an operator suspended the instance, so its creator cannot resume it.
     """
 
     id: str
@@ -245,6 +246,7 @@ class Instance:
     lease: Lease | None = None
     version: int = 0
     forked_from: str = ""
+    blocked: bool = False
 
     @property
     def authority(self) -> str:

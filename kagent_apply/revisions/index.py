@@ -6,13 +6,14 @@ Substrate to look up a revision.
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import astuple, dataclass, field
+from dataclasses import astuple, dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from operator import attrgetter
@@ -26,6 +27,7 @@ from kagent_apply.model.errors import (
     DriverError,
     DriverRejectedError,
     DriverUnavailableError,
+    GoldenSnapshotError,
 )
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
@@ -139,7 +141,7 @@ class RevisionIndex:
         return sorted(chosen, key=attrgetter("agent.namespace", "agent.harness", "agent.agent_template"))
 
     def is_rejected(self, agent: AgentName) -> bool:
-        """Return whether an agent's latest revision is unusable, and will stay so until its files change."""
+        """Return whether an agent's latest revision is unusable, so that a sync should stop waiting."""
         pair = self._view.pairs.get(agent)
         return pair is not None and not pair.pending
 
@@ -380,7 +382,9 @@ class ReadinessTracker:
 
     def next_due(self) -> float | None:
         """Return the monotonic time of the next retry, or None if none is scheduled."""
-        times = [it.due for it in self._attempts.values() if not it.ready and not it.rejected]
+        times = [
+            attempt.due for attempt in self._attempts.values() if not attempt.ready and attempt.due < math.inf
+        ]
         return max(min(times), self._paused_until) if times else None
 
     def _due_attempt(self, agent: AgentName, revision: str, commit: str, now: float) -> Attempt | None:
@@ -389,7 +393,7 @@ class ReadinessTracker:
             known = self._attempts[agent] = Attempt(revision, commit)
         if known.rejected and known.commit != commit:
             return Attempt(revision, commit)
-        return known if not known.ready and not known.rejected and known.due <= now else None
+        return known if not known.ready and known.due <= now else None
 
     def _run(
         self, pool: ThreadPoolExecutor, waiting: list[tuple[AgentName, PreparedRevision, Attempt]]
@@ -428,7 +432,8 @@ class ReadinessTracker:
             return Attempt(before.revision, before.commit, ready=True)
         if isinstance(outcome, DriverRejectedError):
             problem = f"Substrate rejected the revision: {outcome.message}; {outcome.hint}"
-            return Attempt(before.revision, before.commit, rejected=True, problem=problem)
+            delay = before.backoff.next_delay() if isinstance(outcome, GoldenSnapshotError) else math.inf
+            return replace(before, due=self._clock() + delay, rejected=True, problem=problem)
         message = _describe_error(outcome) if isinstance(outcome, DriverError) else None
         due = self._clock() + before.backoff.next_delay()
         problem = message or f"the ActorTemplates are not ready yet; {unready_templates_hint(target)}"

@@ -15,7 +15,7 @@ from kagent_apply.revisions.listing import (
     Scope,
     TreeCache,
 )
-from kagent_apply.revisions.skills import SkillLoader
+from kagent_apply.revisions.skills import SkillLoader, SkillOptions
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.common.diagnostics.redaction import sanitize_text
@@ -93,12 +93,14 @@ class CommitReader:
 
     name = "the Git ref"
 
-    def __init__(self, repository: Repository, *, load_skills: bool = False, root: str | None = None) -> None:
+    def __init__(
+        self, repository: Repository, *, skills: SkillOptions | None = None, root: str | None = None
+    ) -> None:
         self.root = root
         self._repository = repository
         self._trees = TreeCache(repository)
         local = repository.path if type(repository) is LocalRepository else None
-        self._skills = SkillLoader(self._trees, local) if load_skills else None
+        self._skills = SkillLoader(self._trees, skills, local) if skills else None
         self._lister = PairLister(self._trees, root)
         self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
             GenerationalCache()

@@ -15,6 +15,7 @@ from typing import Final
 import kagent_render
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, PairLister, TreeCache
+from kagent_apply.revisions.tenants import Downloads, check_sources
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
@@ -54,16 +55,26 @@ def _pack(files: MemoryFiles) -> bytes:
     return buffer.getvalue()
 
 
+@dataclass(frozen=True, slots=True)
+class SkillOptions:
+    """`sources` is `--skill-sources`. `patience` limits how many seconds a poll waits for downloads."""
+
+    sources: tuple[str, ...] = ()
+    patience: float | None = None
+
+
 class SkillLoader:
     """Loads skills from the vendored copies in a commit, or downloads them from OCI, Git or S3.
 
-    Revisions that use the same skill share one copy in memory. `local` is the path of the Git repository that
+    A namespace's revisions share one copy of a skill. `local` is the path of the Git repository that
     the server reads, or None if the repository is remote.
     """
 
-    def __init__(self, trees: TreeCache, local: Path | None = None) -> None:
+    def __init__(self, trees: TreeCache, options: SkillOptions, local: Path | None = None) -> None:
+        self._sources = options.sources
+        self._downloads = None if options.patience is None else Downloads(options.patience)
         self._trees, self._local = trees, local
-        self._archives: GenerationalCache[str, bytes] = GenerationalCache()
+        self._archives: GenerationalCache[tuple[str, str], bytes] = GenerationalCache()
         self._failures: dict[object, RenderError] = {}
 
     def attach(
@@ -79,38 +90,54 @@ class SkillLoader:
         digests = frozenset(digest for member in verified.revision.members for digest in member.skills)
         if not digests:
             return verified
-        archives = verified.revision.skills
-        if any(digest not in archives and digest not in self._archives for digest in digests):
+        if self._sources:
+            check_sources(_parse_lock(verified), self._sources)
+        # Knowing a digest must not be enough to get the copy that another namespace loaded.
+        archives, namespace = verified.revision.skills, verified.revision.agent.namespace
+        if any(digest not in archives and (namespace, digest) not in self._archives for digest in digests):
             archives = self._load(verified, digests, project_tree, top_tree)
-        skills = {it: self._archives.get(it, partial(archives.__getitem__, it)) for it in sorted(digests)}
+        skills = {
+            digest: self._archives.get((namespace, digest), partial(archives.__getitem__, digest))
+            for digest in sorted(digests)
+        }
         return replace(verified, revision=replace(verified.revision, skills=skills))
 
     def evict_unused(self) -> None:
         """Drop cached skills not used since the last call, and forget load errors to allow a retry."""
         self._archives.evict_unused()
         self._failures.clear()
+        if self._downloads:
+            self._downloads.end_poll()
 
     def _load(
         self, verified: VerifiedRevision, digests: frozenset[str], tree: str | None, top_tree: str | None
     ) -> dict[str, bytes]:
-        lock = read_lock(verified.lock, LOCK)
-        assert isinstance(lock, Lock)
+        lock = _parse_lock(verified)
         # Without this, the search for a fallback revision would repeat a failed download for every commit.
         sources = str([artifact.source for artifact in lock.artifacts])
         settings = [self._trees.entry(tree, name) for name in (".kagent", CONFIG_FILE) if tree]
         paths = [str(artifact.source.get("path", "")).strip("/") for artifact in lock.artifacts]
         directories = [self._trees.directory(top_tree, path) for path in paths if top_tree and path]
         checkout = _TreeFiles(self._trees, top_tree) if tree and top_tree else None
-        key = digests, *directories, sources, *settings
+        key = lock.pair.namespace, digests, *directories, sources, *settings
         files = _TreeFiles(self._trees, tree) if tree else _DEFAULT_PROJECT
+        run = partial(self._downloads.run, lock.pair.namespace, key) if self._downloads else None
         if key not in self._failures:
             try:
                 return pack_skills(
-                    kagent_render.load_skills(lock, files, repository=self._local, checkout=checkout)
+                    kagent_render.load_skills(
+                        lock, files, repository=self._local, checkout=checkout, run_download=run
+                    )
                 )
             except RenderError as error:
                 self._failures[key] = error
         raise self._failures[key]
+
+
+def _parse_lock(verified: VerifiedRevision) -> Lock:
+    lock = read_lock(verified.lock, LOCK)
+    assert isinstance(lock, Lock)
+    return lock
 
 
 class RepositorySkills:
@@ -120,11 +147,11 @@ class RepositorySkills:
     settings of its project are used.
     """
 
-    def __init__(self, repository: Repository, root: str | None) -> None:
+    def __init__(self, repository: Repository, root: str | None, options: SkillOptions) -> None:
         self._repository = repository
         self._trees = TreeCache(repository)
         self._lister = PairLister(self._trees, root)
-        self._loader = SkillLoader(self._trees)
+        self._loader = SkillLoader(self._trees, options)
         self._projects: dict[AgentName, str | None] | None = None
         self._top_tree: str | None = None
 

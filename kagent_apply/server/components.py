@@ -42,7 +42,7 @@ from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, local_path, open_repository
 from kagent_apply.revisions.reader import CommitReader
-from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.auth.access import open_access_control
@@ -83,6 +83,7 @@ if TYPE_CHECKING:
 
 _LOGGER: Final = logging.getLogger(__name__)
 
+_DOWNLOAD_PATIENCE_SECONDS: Final = 1.0
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
 _APPROVAL_SECONDS: Final = 900.0
@@ -377,16 +378,20 @@ class _TemplatePreparer:
         return self.drivers(revision.target).prepare(revision, timeout)
 
 
-def open_commit_reader(settings: Settings, directory: Path) -> CommitReader:
+def open_commit_reader(settings: Settings, directory: Path, patience: float | None = None) -> CommitReader:
     """Create a reader for the revisions in Git. A remote repository is cloned under `directory`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
-    return CommitReader(repository, load_skills=not settings.echo, root=settings.project_root)
+    skills = None if settings.echo else SkillOptions(settings.skill_sources, patience)
+    return CommitReader(repository, skills=skills, root=settings.project_root)
 
 
-def open_skills(settings: Settings, directory: Path) -> RepositorySkills | None:
+def open_skills(
+    settings: Settings, directory: Path, patience: float | None = None
+) -> RepositorySkills | None:
     """Open the Git repository from which `--cluster` reads vendored skills. Return None with `--echo`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
-    return None if settings.echo else RepositorySkills(repository, settings.project_root)
+    options = SkillOptions(settings.skill_sources, patience)
+    return None if settings.echo else RepositorySkills(repository, settings.project_root, options)
 
 
 def _open_index(
@@ -399,14 +404,16 @@ def _open_index(
 ) -> tuple[RevisionIndex, Controller | None]:
     """Create the index that tracks each agent's revision in Git or, with `--cluster`, in the cluster."""
     if not settings.cluster:
-        reader, cache = open_commit_reader(settings, directory), RevisionCache(directory / "served")
+        # Whoever serves a repository on their own machine expects its agents to be ready at once.
+        patience = None if settings.embedded and local_path(settings.repo) else _DOWNLOAD_PATIENCE_SECONDS
+        reader, cache = open_commit_reader(settings, directory, patience), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
     from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
 
     controller = Controller(
         settings,
         RevisionCache(directory / "applied"),
-        open_skills(settings, directory),
+        open_skills(settings, directory, _DOWNLOAD_PATIENCE_SECONDS),
         store,
         drivers,
         driver if isinstance(driver, v1.V1Driver) else None,

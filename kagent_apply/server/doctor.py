@@ -166,7 +166,13 @@ class _Doctor:
             raise ConfigError(str(error), error.hint or (None if settings.cluster else hint)) from None
         yield from (Finding("failed", problem, hint) for problem in snapshot.listing_problems)
         for name, entry in zip(_format_names(list(snapshot.pairs)), snapshot.pairs.values(), strict=True):
-            if entry.problem:
+            if isinstance(source, ClusterSource) and (cause := source.skill_errors.get(entry.agent)):
+                yield Finding(
+                    "failed",
+                    f"`{name}`: cannot load a skill: {cause}",
+                    "give the server access to the skill's source",
+                )
+            elif entry.problem:
                 yield Finding("failed", f"`{name}`: {entry.problem}")
             if entry.candidate:
                 self._revisions[name] = entry.candidate.revision

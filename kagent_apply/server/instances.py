@@ -22,6 +22,7 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import (
     ListAgentInstancesRequest,
 )
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
+from kagent_apply.instances.errors import abandoned_error
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import Instance, InstanceName, Operation, Share, State, new_share_token
@@ -120,10 +121,16 @@ class InstanceHandlers:
     def suspend(
         self, request: api.SuspendAgentInstanceRequest, call: RpcContext
     ) -> api.SuspendAgentInstanceResponse:
-        """Suspend an instance."""
+        """Suspend an instance. If an operator suspends it, only an operator can resume it."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
         creator = call.authorize_instance(Verb.UPDATE, name)
-        instance = self.dependencies.operations.suspend(creator, name, call.timeout())
+        operations = self.dependencies.operations
+        instance = self._get_owned(name, creator) if call.owner else None
+        # Suspending an instance first must not let its creator escape an operator's suspension.
+        if instance is None or instance.status.state is not State.SUSPENDED:
+            instance = operations.suspend(creator, name, call.timeout())
+        if call.owner and not operations.set_blocked(instance, blocked=True):
+            raise abandoned_error()
         return api.SuspendAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def resume(
@@ -131,8 +138,12 @@ class InstanceHandlers:
     ) -> api.ResumeAgentInstanceResponse:
         """Resume an instance."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
-        caller = call.authorize(Verb.UPDATE, name.namespace, name.id)
-        instance = self.dependencies.operations.resume(caller.subject, name, call.timeout())
+        creator = call.authorize_instance(Verb.UPDATE, name)
+        is_operator = call.is_allowed(Verb.ALL_CREATORS, name.namespace)
+        found = self.dependencies.store.instance(name) if is_operator else None
+        if found and found.blocked and not self.dependencies.operations.set_blocked(found, blocked=False):
+            raise abandoned_error()
+        instance = self.dependencies.operations.resume(creator, name, call.timeout())
         return api.ResumeAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def delete(

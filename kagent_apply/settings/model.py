@@ -67,6 +67,7 @@ BaseUrl = Annotated[
 Store = Annotated[str, _matching("|(sqlite:///|postgresql://).+", "`sqlite:///PATH` or `postgresql://…`")]
 Backend = Annotated[str, _matching(f"{EMBEDDED}|dns:///{_ADDRESS}", "`embedded` or `dns:///HOST:PORT`")]
 Namespace = Annotated[str, _matching("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", "a list of namespace names")]
+SkillSource = Annotated[str, _matching(r"(\*|[a-z0-9-]+)=\S+", "a list of `NAMESPACE=PREFIX`")]
 Strings = Annotated[tuple[str, ...], BeforeValidator(_split_commas)]
 CertificateFields = Annotated[tuple[Literal["uri", "common-name"], ...], BeforeValidator(_split_commas)]
 Namespaces = Annotated[tuple[Namespace, ...], BeforeValidator(_split_commas)]
@@ -180,6 +181,9 @@ class Settings(BaseModel):
     )
     policy: Path | None = _access(
         None, "FILE", "AccessPolicy file. By default, callers can manage their own instances anywhere."
+    )
+    skill_sources: Annotated[tuple[SkillSource, ...], BeforeValidator(_split_commas)] = _access(
+        (), "NS=PREFIX,…", "Where each namespace, or `*`, may get skills. Default: anywhere."
     )
     audit: Path | None = _access(None, "FILE", "Append a JSON record of each request to this file.")
 

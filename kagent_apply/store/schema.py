@@ -89,7 +89,16 @@ Values = dict[str, Any]
 """Row values by column name."""
 
 
-MUTABLE_COLUMNS: Final = ("state", "operation", "claim", "issued", "failure", "members", "updated_at")
+MUTABLE_COLUMNS: Final = (
+    "state",
+    "operation",
+    "claim",
+    "issued",
+    "failure",
+    "members",
+    "updated_at",
+    "blocked",
+)
 """Columns written by every instance update, in addition to the version and lease."""
 
 
@@ -215,6 +224,7 @@ INSTANCE: Final = Table(
     Column("active_at", SECONDS),
     Column("suspending_until", SECONDS),
     Column("forked_from", PlainText),
+    Column("blocked", Boolean, nullable=False),
 )
 """All instances. A deleted instance keeps its row, with a null `revision_key`.
 
@@ -411,6 +421,7 @@ def mutable_values(instance: Instance) -> Values:
         "failure": _failure_value(status.failure),
         "members": [_member_value(member) for member in instance.members],
         "updated_at": instance.updated_at,
+        "blocked": instance.blocked,
     }
 
 
@@ -436,6 +447,7 @@ def read_instance(row: RowMapping) -> Instance:
         updated_at=row["updated_at"],
         lease=None if row["holder"] is None else Lease(row["holder"], bool(row["expired"])),
         version=row["version"],
+        blocked=row["blocked"],
         forked_from=row["forked_from"] or "",
     )
 

@@ -15,7 +15,7 @@ from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.fs import OutputEntryKind, OutputReader
+from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock, LockedArtifact
 from kagent_render.compiler.output.layout import FileRole, classify_path
@@ -129,6 +129,18 @@ def build_fetch_context(
         on_progress=progress,
         read_local=OwnRepository(None if options.downloads_everything else root.repository).read,
     )
+
+
+def download_locked(config: RenderConfig, lock: Lock, sources: Sequence[ArtifactSource]) -> Packages:
+    """Download and cache some artifacts of a lock. This reads no project files, so any thread may call it."""
+    locked = defaultdict(list)
+    for artifact in lock.artifacts:
+        locked[identity_key(dict(artifact.source))].append(to_selection(artifact))
+    cache: ArtifactCache = NoCache()
+    if directory := ensure_cache_directory():
+        cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), lambda: locked)
+    store = VendoredStore(MemoryFiles({}), {})
+    return resolve_sources(sources, FetchOptions(store, LazyFetchers(config), cache))
 
 
 def _fall_back_to_locks(

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.compiler.lock.model import Lock
@@ -13,9 +15,9 @@ from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.manifests.renderconfig import read_config
-from kagent_render.manifests.source_identity import parse_safe_identity
+from kagent_render.manifests.source_identity import format_source, parse_safe_identity
 from kagent_render.manifests.toolpins import pack_definitions
-from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts, to_selection
+from kagent_render.pipeline.fetch import download_locked, fetch_artifacts, to_selection
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.working_copy import WorkingCopy, read_skill_directory
@@ -29,6 +31,7 @@ def load_skills(
     repository: Path | None = None,
     fetched: Packages | None = None,
     checkout: Reader | None = None,
+    run_download: Callable[[Callable[[], Packages]], Packages] | None = None,
 ) -> Mapping[str, MemoryFiles]:
     """Return the verified files of a lock's skills and pinned tool definitions, keyed by digest.
 
@@ -40,6 +43,7 @@ def load_skills(
         repository: A local Git repository. Commits that it contains are not downloaded.
         checkout: The files of the whole repository. A skill there that matches the lock is not downloaded.
         fetched: Artifacts that need not be read again.
+        run_download: Calls the function that uses the network, for example on another thread.
 
     Raises:
         RenderError: A skill is unavailable or does not match the lock.
@@ -63,18 +67,32 @@ def load_skills(
         if source not in known and (local := WorkingCopy(root).read_locked(source, selections)):
             known[source] = local
     missing = [source for source in sources if source not in known]
-    packages = {**known, **fetch_artifacts(root, config, RunOptions(directory), missing, no_progress)}
+    offline = RunOptions(directory, offline=True)
+    packages: Packages = {**known, **fetch_artifacts(root, config, offline, missing, no_progress)}
+    if remote := [source for source in missing if _needs_download(packages[source])]:
+        download = partial(download_locked, config, lock, remote)
+        packages = {**packages, **(run_download(download) if run_download else download())}
 
     for artifact, source in zip(lock.artifacts, sources, strict=True):
         package = packages[source]
         if isinstance(package, ArtifactError):
             raise package
+        assert isinstance(package, Package)
         for skill in artifact.skills:
             content = package.directory(skill_directory(skill.name)) if artifact.manifest else package
-            if (actual := tree_digest(content)) != skill.digest:
-                raise digest_mismatch_error(source, skill.digest, actual, package.location, skill.name)
+            if tree_digest(content) != skill.digest:
+                # With the actual digest, the lock's author could get a skill that only the server can read.
+                raise ArtifactError(
+                    Reason.ARTIFACT_DIGEST_MISMATCH,
+                    f"{format_source(source)} does not match the lock for the skill `{skill.name}`",
+                    hint="run `kagent-render verify`, and check the source and the lock for tampering",
+                )
             skills[skill.digest] = _to_files(content)
     return skills
+
+
+def _needs_download(outcome: object) -> bool:
+    return isinstance(outcome, ArtifactError) and outcome.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE
 
 
 def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:

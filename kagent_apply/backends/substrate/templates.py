@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import logging
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
@@ -25,7 +26,7 @@ from kagent_apply.backends.substrate.calls import (
 )
 from kagent_apply.backends.substrate.driver import ActorName
 from kagent_apply.backends.substrate.transport import StatusError, Transport
-from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, GoldenSnapshotError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
@@ -33,6 +34,8 @@ from kagent_render.compiler.targets.committed import MalformedError, read_rules,
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
 TARGET: Final = "ateapi/v1"
+
+_LOGGER: Final = logging.getLogger(__name__)
 
 _RENDER_HINT: Final = "render the agent again and commit the output"
 
@@ -42,8 +45,7 @@ _DRIFT_HINT: Final = (
 )
 _SNAPSHOT_FAILED_HINT: Final = (
     "check the logs of the Actor that Substrate started to snapshot this template (its golden Actor), then"
-    " commit a working image and command; to try the same template again, delete it with"
-    " `kubectl ate delete actor-template` and restart kagent-apply"
+    " commit a working image and command; meanwhile, the server keeps trying this one"
 )
 
 _CACHED_TEMPLATES: Final = 256
@@ -68,6 +70,9 @@ _DEFAULTED_MESSAGES: Final = frozenset(
     {"ActorTemplate.snapshotConfig", "SnapshotConfig.goldenSnapshotConfig"}
 )
 """Nested messages that Substrate adds if they are absent."""
+
+_OMITTED_FIELDS: Final = {"Container": (8, 9), "Volume": (3, 5)}
+"""The fields of Substrate 1.0 that our proto file leaves out, such as a container's security context."""
 
 API_NAME: Final = "Substrate 1.0"
 """The name of the API version in error messages."""
@@ -184,13 +189,17 @@ def _explain_preview_gate(
     )
 
 
-def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget) -> None:
+def delete_template(
+    transport: Transport, name: ActorName, deadline: RetryBudget, *, only_failed: bool = False
+) -> None:
     """Delete an ActorTemplate if it exists.
 
     If someone recreates the ActorTemplate while this function is retrying, the new one is kept.
     """
     uid = ""
     while (live := get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
+        if only_failed and not live.status.golden_snapshot_status.error_message:
+            return  # Another replica has already replaced it.
         uid = live.metadata.uid
         options = ateapi_v1_pb2.DeleteOptions(uid=uid)
         request = ateapi_v1_pb2.DeleteActorTemplateRequest(actor_template=object_ref(name), options=options)
@@ -238,7 +247,7 @@ def _is_ready(
     golden = live.status.golden_snapshot_status
     if golden.error_message:
         text = sanitize_text(golden.error_message, _env_values(template))
-        raise DriverRejectedError(
+        raise GoldenSnapshotError(
             f"{_describe_template(name)} cannot be used" + (f": {text}" if text else ""),
             _SNAPSHOT_FAILED_HINT,
         )
@@ -284,8 +293,8 @@ def first_difference(committed: Message, live: Message) -> str | None:
     """Compare a committed ActorTemplate with Substrate's copy, and return None if they match.
 
     Otherwise return the path of the first differing field, such as `containers[0].image`. Defaults that
-    Substrate filled in are ignored. A field that this client does not know counts as a difference, because
-    it could change how the actor behaves.
+    Substrate filled in are ignored. So are fields that were added after Substrate 1.0, with a warning,
+    because this client cannot tell their defaults from other values.
     """
     found = next(_differences(committed, live, ()), None)
     return None if found is None else format_field(found)
@@ -298,7 +307,15 @@ def _differences(committed: Message, live: Message, path: FieldPath) -> Iterator
             yield from _field_differences(committed, live, field, key, (*path, field.json_name))
     unknown = UnknownFieldSet(live)
     for index in range(len(unknown)):
-        yield (*path, f"field {unknown[index].field_number}")
+        number = unknown[index].field_number
+        where = (*path, f"field {number}")
+        if number in _OMITTED_FIELDS.get(live.DESCRIPTOR.name, ()):
+            yield where
+        else:
+            _LOGGER.warning(
+                "cannot verify a new field of an ActorTemplate; upgrade kagent-apply",
+                extra={"field": format_field(where)},
+            )
 
 
 def _field_differences(

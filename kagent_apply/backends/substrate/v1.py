@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -37,7 +38,12 @@ from kagent_apply.backends.substrate.templates import (
     storage_layout,
 )
 from kagent_apply.backends.substrate.transport import StatusError, Transport
-from kagent_apply.model.errors import DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import (
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    GoldenSnapshotError,
+)
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
@@ -54,6 +60,17 @@ _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
 _READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
 """After an egress policy write fails with one of these gRPC statuses, read the policy before retrying."""
 
+_MIN_GOLDEN_DELAY_SECONDS: Final = 10.0
+_MAX_GOLDEN_DELAY_SECONDS: Final = 1800.0
+
+
+@dataclass(frozen=True, slots=True)
+class _GoldenRetry:
+    """When to recreate a failed ActorTemplate. The delay grows, because each attempt occupies a worker."""
+
+    delay: float = 0.0
+    due: float | None = None
+
 
 class V1Driver(ControlDriver):
     """An `ActorDriver` for Substrate 1.0. `router` is the proxy that forwards messages to actors."""
@@ -64,6 +81,7 @@ class V1Driver(ControlDriver):
         super().__init__(transport, V1Messages(), clock)
         self._router = router
         self._atespaces: set[str] = set()
+        self._golden_retries: dict[ActorName, _GoldenRetry] = {}
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         """Ensure that the atespace and ActorTemplates exist, and return whether they are ready."""
@@ -222,7 +240,23 @@ class V1Driver(ControlDriver):
             if atespace in self._atespaces:
                 self._ensure_atespace(atespace, deadline)
 
-        return ensure_template(self._transport, template, deadline, recreate_atespace)
+        name = ActorName(atespace, template.metadata.name)
+        try:
+            is_ready = ensure_template(self._transport, template, deadline, recreate_atespace)
+        except GoldenSnapshotError:
+            # Substrate never tries again, even if the cause was a worker that went away.
+            retry = self._golden_retries.get(name, _GoldenRetry())
+            due = self._clock.now() + retry.delay if retry.due is None else retry.due
+            if self._clock.now() < due:
+                self._golden_retries[name] = _GoldenRetry(retry.delay, due)
+                raise
+            delete_template(self._transport, name, deadline, only_failed=True)
+            delay = min(2 * retry.delay or _MIN_GOLDEN_DELAY_SECONDS, _MAX_GOLDEN_DELAY_SECONDS)
+            self._golden_retries[name] = _GoldenRetry(delay)
+            return False
+        if is_ready:
+            self._golden_retries.pop(name, None)
+        return is_ready
 
 
 class V1Messages:
@@ -355,6 +389,7 @@ def _update_policy_call(
 def _verify_policy(
     stored: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate, name: ActorName
 ) -> None:
+    stored.DiscardUnknownFields()  # We have just written this policy, so they are a newer server's defaults.
     if not _has_rules(stored, rules):
         message = f"Substrate's egress policy for {describe_actor(name)} differs from the committed one"
         raise DriverRejectedError(message, "check that the render target matches the Substrate release")

@@ -250,3 +250,15 @@ def test_server_with_another_state_directory_leaves_instances_intact(tmp_path: P
         assert "another server" in second.call("owner", "suspend", instance).err
         assert "READY" in second.call("owner", "get", instance).out
         assert second.call("owner", "delete", instance).status == 0
+
+
+def test_only_an_operator_undoes_an_operators_suspension(tmp_path: Path) -> None:
+    with serving(tmp_path) as service:
+        instance = service.create("reviewer")
+        for callers in ["operator"], ["owner", "operator"]:
+            for caller in callers:
+                assert service.call(caller, "suspend", instance).status == 0
+            assert "an operator suspended" in service.call("owner", "resume", instance).err
+            assert service.call("owner", "send", instance, "hello").status == 1
+            assert service.call("operator", "resume", instance).status == 0
+        assert [service.call("owner", verb, instance).status for verb in ("suspend", "resume")] == [0, 0]

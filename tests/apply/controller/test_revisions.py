@@ -14,7 +14,7 @@ import yaml
 
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
@@ -181,7 +181,7 @@ def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, t
 def test_skills_come_from_the_repository(cluster: Cluster, tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "repository")
     cluster.apply(objects(edition(1, V1)))
-    skills = RepositorySkills(LocalRepository(upstream.directory, "main"), None)
+    skills = RepositorySkills(LocalRepository(upstream.directory, "main"), None, SkillOptions())
     upstream.commit(edition(2, V1))
     found = Replica(cluster, tmp_path / "state", skills).run().controller.index.serving(agent("coordinator"))
     assert isinstance(found, PreparedRevision)

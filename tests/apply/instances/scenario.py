@@ -89,7 +89,9 @@ class Scenario:
 
     members: int = 1
     seconds: ManualClock = field(default_factory=ManualClock)
-    limits: OperationLimits = field(default_factory=OperationLimits)
+    limits: OperationLimits = field(
+        default_factory=lambda: OperationLimits(concurrent_starts=1)
+    )  # The steps must have a fixed order.
 
     def __post_init__(self) -> None:
         self.store = observed_store(self.seconds)

@@ -49,17 +49,17 @@ def _scenario(
     members = member(document), *(member(document, path=path) for path in children)
     served = replace(revision(*members, target=_target(control)), agent=AGENT)
     driver.prepare(served, TIMEOUT)
-    scenario = Scenario(limits=OperationLimits(**limits))
+    scenario = Scenario(limits=OperationLimits(**{"concurrent_starts": 1, **limits}))
     scenario.driver, scenario.revisions = driver, MemoryRevisions(served)
     return scenario
 
 
 @contextmanager
-def _over_grpc(control: FakeControl) -> Iterator[Scenario]:
+def _over_grpc(control: FakeControl, **limits: Any) -> Iterator[Scenario]:
     with serve(control) as (_, port):
         driver = open_driver(_target(control), GrpcTransport(f"127.0.0.1:{port}"), Route("127.0.0.1:1"))
         with closing(driver):
-            yield _scenario(control, driver)
+            yield _scenario(control, driver, **limits)
 
 
 def _create(operations: Operations, number: int = 0) -> Instance:
@@ -285,3 +285,26 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
         run_on_loop(suspend([instance for instance, woke in zip(instances, results, strict=True) if woke]))
         assert control.busy_workers() == 0
         run_on_loop(actors.close())
+
+
+def test_members_of_a_tree_start_together() -> None:
+    control, both_started = V1Control(), threading.Barrier(2)
+    control.changed["ResumeActor"] = lambda _: both_started.wait(TIMEOUT)
+    with _over_grpc(control, concurrent_starts=2) as scenario:
+        assert _create(scenario.process()).status.state is State.READY
+    assert not both_started.broken
+
+
+@EACH_API
+def test_instance_whose_start_was_interrupted_can_be_deleted(server: type[FakeControl]) -> None:
+    control = server()
+    control.restore_seconds = 25
+    scenario = _scenario(control, make_harness(control).driver, (), step_timeout=20)
+    operations = scenario.process()
+    with pytest.raises(OperationError):
+        _create(operations)
+    control.restore_seconds = 0
+    assert (
+        operations.delete(CREATOR, instance_name(scenario.instance()), TIMEOUT).status.state is State.DELETED
+    )
+    assert control.busy_workers() == 0

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import io
+import threading
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock, patch
 
 import pytest
@@ -13,11 +15,13 @@ import pytest
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.reader import CommitReader
+from kagent_apply.revisions.skills import SkillOptions
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.sources.git.local import LocalRepository
+from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import Substrate, Upstream, agent, edition
 
 
@@ -28,10 +32,10 @@ def download(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Mock]:
         yield fetch
 
 
-def _open_index(place: Path) -> RevisionIndex:
+def _open_index(place: Path, **options: Any) -> RevisionIndex:
     repository = LocalRepository(place / "repo", "main")
     index = RevisionIndex(
-        CommitReader(repository, load_skills=True), Substrate(), RevisionCache(place / "served")
+        CommitReader(repository, skills=SkillOptions(**options)), Substrate(), RevisionCache(place / "served")
     )
     index.refresh()
     return index
@@ -71,7 +75,43 @@ def test_download_is_verified_and_retried_once_per_poll(tmp_path: Path, download
     download.return_value = Package(files | {"skills/code-review/SKILL.md": PackageFile(b"Approve.")})
     index = _open_index(tmp_path)
     assert "does not match the lock" in index.pairs()[0].problem
+    assert "sha256:" not in index.pairs()[0].problem
     download.return_value = Package(files)
     index.refresh()
     _assert_has_skill(index)
     assert download.call_count == 2
+
+
+def test_slow_download_delays_only_its_own_revision(tmp_path: Path, download: Mock) -> None:
+    committed, answered = edition(1).items(), threading.Event()
+    Upstream.make(tmp_path / "repo").commit(
+        {path: data for path, data in committed if ".kagent/" not in path}
+    )
+    files = {path.split("/", 3)[3]: PackageFile(data) for path, data in committed if "/sha256-" in path}
+    download.side_effect = lambda *_: answered.wait(60) and Package(files)
+    index = _open_index(tmp_path, patience=0)
+
+    def serving() -> list[bool]:
+        index.refresh()
+        return [bool(pair.serving) for pair in index.pairs()]
+
+    assert serving() == [False, True, True]
+    answered.set()
+    until(lambda: all(serving()))
+    _assert_has_skill(index)
+    assert download.call_count == 1
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_allowed"),
+    [
+        ("agent-team=s3://agent-content", True),
+        ("*=s3://agent-content/", True),
+        ("other=s3://agent-content", False),
+        ("*=s3://agent", False),
+    ],
+)
+def test_namespace_uses_only_its_own_sources(tmp_path: Path, rule: str, is_allowed: bool) -> None:
+    Upstream.make(tmp_path / "repo").commit(edition(1))
+    index = _open_index(tmp_path, sources=(rule,))
+    assert [bool(pair.serving) for pair in index.pairs()] == [is_allowed, True, True]

@@ -99,6 +99,7 @@ def _instances() -> None:
         sa.Column("active_at", sa.Double()),
         sa.Column("suspending_until", sa.Double()),
         sa.Column("forked_from", _TEXT),
+        sa.Column("blocked", sa.Boolean(), nullable=False),
         sa.PrimaryKeyConstraint("id", name="pk_instance"),
         sa.UniqueConstraint("request_key", name="uq_instance_request_key"),
         sa.ForeignKeyConstraint(

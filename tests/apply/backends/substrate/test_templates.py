@@ -13,6 +13,7 @@ from kagent_apply.backends.substrate.templates import committed_template, first_
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.revisions.index import ReadinessTracker
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import Fault
@@ -95,7 +96,8 @@ def test_not_ready_without_golden_snapshot(v1: DriverHarness) -> None:
 
 
 def test_snapshot_error_redacts_env_values(v1: DriverHarness) -> None:
-    v1.driver.prepare(revision(), 1)
+    v1.control.failing_goldens = 1
+    assert [v1.driver.prepare(revision(), 1) for _ in range(2)] == [False, False]
     golden = v1.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
     with pytest.raises(DriverRejectedError) as caught:
@@ -152,8 +154,6 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
         "goldenEgressPolicy",
         lambda live: live.golden_egress_policy.rules.add().https.hostnames.append("evil.example.com"),
     ),
-    ("snapshotConfig.field 5", lambda live: live.snapshot_config.MergeFromString(number(5, 1))),
-    ("field 99", lambda live: live.MergeFromString(inner(99, text(1, "x")))),
 ]
 
 
@@ -374,3 +374,24 @@ def test_snapshot_location_needs_the_preview_gate_and_header() -> None:
         control.preview_gates = gates
         driver.prepare(revision(), 10)
     assert control.templates[KEY].snapshot_config.storage_location
+
+
+def test_failed_golden_snapshots_are_retried_with_growing_delays(v1: DriverHarness) -> None:
+    v1.control.failing_goldens = 5
+    wanted = revision()
+    tracker = ReadinessTracker(v1.driver, v1.clock.now)
+    due: float | None = 0.0
+    while due is not None:
+        v1.clock.time = due
+        list(tracker.prepare_due({wanted.agent: wanted}, "commit"))
+        due = tracker.next_due()
+    assert v1.driver.prepare(wanted, 1)
+    assert v1.control.calls.count("CreateActorTemplate") == 6
+    assert v1.clock.time > 10 + 20 + 40 + 80
+
+
+def test_defaults_of_a_newer_substrate_are_accepted(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.templates[KEY].snapshot_config.MergeFromString(number(5, 1))
+    v1.control.templates[KEY].MergeFromString(inner(99, text(1, "x")))
+    assert v1.driver.prepare(revision(), 1)

@@ -1,0 +1,89 @@
+"""Keep one namespace's skills from delaying another namespace, or from being read by it. See SECURITY.md."""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Callable, Hashable, Sequence
+from concurrent.futures import Future, wait
+from typing import Final
+
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.skills import Packages
+from kagent_render.manifests.hub import GitSource, OciSource, Origin
+from kagent_render.manifests.source_identity import format_source, parse_safe_identity
+
+_MAX_DOWNLOADS_PER_NAMESPACE: Final = 16
+
+_MAY_LEAVE_PREFIX: Final = re.compile(r"\.\.|[%\\?#]|[^ -~]")
+"""Text with which an address can start with a prefix, but lead a server somewhere else."""
+
+
+class SkillWithheldError(RenderError):
+    """A skill is not allowed or not downloaded yet. The message reveals nothing about its content."""
+
+
+def check_sources(lock: Lock, rules: Sequence[str]) -> None:
+    """Raise SkillWithheldError unless `--skill-sources`, given as `rules`, allows a lock's sources."""
+    prefixes = []
+    for rule in rules:
+        namespace, _, prefix = rule.partition("=")
+        if namespace in ("*", lock.pair.namespace):
+            prefixes.append(f"{prefix.rstrip('/')}/")
+    for artifact in lock.artifacts:
+        source = parse_safe_identity(dict(artifact.source))
+        address = _address(source.origin) if source else ""
+        if _MAY_LEAVE_PREFIX.search(address) or not f"{address}/".startswith(tuple(prefixes)):
+            raise SkillWithheldError(
+                f"this namespace may not use {format_source(source) if source else 'an invalid source'}",
+                "ask the server's operator to add it to `--skill-sources`",
+            )
+
+
+def _address(origin: Origin) -> str:
+    if isinstance(origin, OciSource):
+        return re.sub(r"(:[^/@]*)?@sha256:\w+$", "", origin.reference)
+    if isinstance(origin, GitSource):
+        return origin.url
+    server = origin.endpoint.rstrip("/") if origin.endpoint else "s3:/"
+    return f"{server}/{origin.bucket}/{origin.key}"
+
+
+class Downloads:
+    """Downloads skills in the background. One poll waits at most `patience` seconds for all of them."""
+
+    def __init__(self, patience: float) -> None:
+        self._patience = self._patience_left = patience
+        self._jobs: dict[tuple[str, Hashable], Future[Packages]] = {}
+        self._awaited: set[Future[Packages]] = set()
+
+    def run(self, namespace: str, key: Hashable, download: Callable[[], Packages]) -> Packages:
+        """Start a download unless it has begun. Return its result, or raise SkillWithheldError until then."""
+        running = [name for (name, _), job in self._jobs.items() if not job.done()]
+        job = self._jobs.get((namespace, key))
+        if job is None and running.count(namespace) < _MAX_DOWNLOADS_PER_NAMESPACE:
+            job = self._jobs[namespace, key] = Future()
+            # An executor's threads would keep the server from exiting during a download.
+            threading.Thread(target=_complete, args=(job, download), name="skills", daemon=True).start()
+            started = time.monotonic()
+            wait([job], max(0, self._patience_left))
+            self._patience_left -= time.monotonic() - started
+        if job is not None:
+            if job.done():
+                return job.result()
+            self._awaited.add(job)
+        raise SkillWithheldError("it is still being downloaded", "if this persists, check the skill's source")
+
+    def end_poll(self) -> None:
+        """Forget the finished downloads that no revision waits for, so that a failed one is tried again."""
+        self._jobs = {key: job for key, job in self._jobs.items() if job in self._awaited or not job.done()}
+        self._awaited, self._patience_left = set(), self._patience
+
+
+def _complete(job: Future[Packages], download: Callable[[], Packages]) -> None:
+    try:
+        job.set_result(download())
+    except Exception as error:  # A bug that one source triggers must not fail the whole poll.
+        job.set_exception(RenderError(f"the download failed with `{type(error).__name__}`"))
