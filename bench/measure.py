@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import statistics
+import shutil
 import subprocess
 import sys
 import time
@@ -74,10 +75,16 @@ SERVICE_PROGRAM = (PYTHON, "-m", "kagent_apply.cli.main")
 
 @dataclass(frozen=True, slots=True)
 class ProcessUsage:
-    """The wall time and peak memory of a process."""
+    """The wall time and peak memory of a process, and the CPU time of it and its children."""
 
     seconds: float
     bytes: int
+    cpu_seconds: float
+
+
+def kustomize_command() -> tuple[str, str]:
+    """Return the program and subcommand that build a kustomization."""
+    return (program, "build") if (program := shutil.which("kustomize")) else (KUBECTL, "kustomize")
 
 
 def run(*command: str, status: int = 0, environment: Mapping[str, str] | None = None) -> ProcessUsage:
@@ -100,7 +107,7 @@ def run(*command: str, status: int = 0, environment: Mapping[str, str] | None = 
         raise RuntimeError(
             f"`{' '.join(command)}` ended with {process.returncode} instead of {status}: {stderr}"
         )
-    return ProcessUsage(seconds, usage.ru_maxrss * 1024)
+    return ProcessUsage(seconds, usage.ru_maxrss * 1024, usage.ru_utime + usage.ru_stime)
 
 
 def _environment() -> dict[str, str]:

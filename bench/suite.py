@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import json
-import shutil
 import tempfile
 from dataclasses import replace
 from functools import partial
@@ -23,8 +22,18 @@ from bench.abilities import show
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
-from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.measure import (
+    PROGRAM,
+    PYTHON,
+    SERVICE_PROGRAM,
+    Result,
+    alternate,
+    kustomize_command,
+    ratio_result,
+    run,
+)
 from bench.repositories import write_repository
+from bench.review import flux_review
 from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
@@ -129,7 +138,7 @@ def overlay(directory: Path, size: Size) -> Iterator[Result]:
 
     ratio = alternate(
         partial(render_cold, patched),
-        lambda: _seconds(*_kustomize(), str(patched.root)) + render_cold(plain),
+        lambda: _seconds(*kustomize_command(), str(patched.root)) + render_cold(plain),
         size.rounds,
     )
     yield ratio_result(
@@ -157,13 +166,9 @@ def overlays(directory: Path, size: Size) -> Iterator[Result]:
         return repository.kagent("check").seconds
 
     ratio = alternate(
-        check_edited, lambda: sum(_seconds(*_kustomize(), str(it)) for it in targets), size.rounds
+        check_edited, lambda: sum(_seconds(*kustomize_command(), str(it)) for it in targets), size.rounds
     )
     yield ratio_result(f"check {size.templates:,} with four overlays, warm", ratio, 0.5, "kustomize build")
-
-
-def _kustomize() -> tuple[str, str]:
-    return (program, "build") if (program := shutil.which("kustomize")) else (KUBECTL, "kustomize")
 
 
 def plugins(directory: Path, size: Size) -> Iterator[Result]:
@@ -296,6 +301,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "version": version,
     "check": check,
     "diff": diff,
+    "flux": flux_review,
     "render": render,
     "show": show,
     "overlay": overlay,

@@ -19,7 +19,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, MANIFEST_SUFFIXES
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import BuildError, may_be_source, split_stream, with_metadata
 from kagent_render.sources.checkout import CHART_FILE, Checkout, parent_paths, resolve_path
@@ -274,8 +274,12 @@ class FileSource(Source):
 
 
 def is_object(document: Document) -> bool:
-    """Return whether a YAML mapping is a Kubernetes object, unlike Helm values."""
-    return bool(document.ref.kind and document.ref.api_version)
+    """Return whether a YAML mapping is a Kubernetes object, unlike Helm values or our own settings."""
+    ref = document.ref
+    return bool(ref.kind and ref.api_version) and (ref.api_version, ref.kind) != (
+        CONFIG_API_VERSION,
+        CONFIG_KIND,
+    )
 
 
 class KustomizeSource(Source):

@@ -15,3 +15,12 @@ def repo(tmp_path: Path) -> Repository:
     repository.write({"kagent-render.yaml": config(), **base})
     git(repository.path, "init", "--quiet")
     return repository
+
+
+@pytest.fixture
+def bare(tmp_path: Path) -> Repository:
+    """Return a repository without files, and so without a configuration."""
+    find_program("kustomize")
+    find_program("helm")
+    git(tmp_path, "init", "--quiet", "bare")
+    return Repository(tmp_path / "bare")

@@ -167,7 +167,8 @@ def test_classifies_edit_and_reversal(tmp_path: Path, target: str, case: Case) -
         review = Project.open(tmp_path, rev=head).diff(base)
         edited = (subject for subject in review.subjects if subject.kind != "added")
         assert {it.topic.name for subject in edited for it in subject.changes if it.widens} == expected
-        assert (review.differs, review.widens) == (True, bool(expected))
+        is_new = any(subject.kind == "added" for subject in review.subjects)
+        assert (review.differs, review.widens) == (True, bool(expected) or is_new)
 
 
 @pytest.mark.parametrize(
