@@ -275,7 +275,8 @@ def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str,
     if binding.prefix:
         header["prefix"] = binding.prefix
     if isinstance(secret, SecretKeyRef):
-        return {**header, "credentialUri": credential_uri(namespace, secret)}
+        home, _, name = secret.name.rpartition("/")  # `_check_header` has accepted this namespace.
+        return {**header, "credentialUri": credential_uri(home or namespace, SecretKeyRef(name, secret.key))}
     jwt = {"audiences": list(secret.audiences), "expirationSeconds": secret.expiration_seconds}
     return {**header, "actorJwt": jwt}
 
@@ -542,7 +543,11 @@ def is_valid_secret_ref(namespace: str, secret: SecretKeyRef) -> bool:
 
 
 def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
-    if isinstance(use.secret, SecretKeyRef) and not is_valid_secret_ref(namespace, use.secret):
+    secret, home = use.secret, use.origin.document.ref.namespace
+    # Only a model or server that another namespace shares may name a Secret there. See `sharing.py`.
+    if isinstance(secret, SecretKeyRef) and home != namespace:
+        secret = SecretKeyRef(secret.name.removeprefix(f"{home}/"), secret.key)
+    if isinstance(secret, SecretKeyRef) and not is_valid_secret_ref(namespace, secret):
         message = f"`{use.variable or 'secretKeyRef'}` references an invalid Secret name or key"
         yield _credential_diagnostic(use.origin, message, "correct the name or key")
     elif not is_header_name(use.header):

@@ -46,6 +46,7 @@ from kagent_render.compiler.settings import (
     effective_worker_pool,
     qualify_service_names,
 )
+from kagent_render.compiler.sharing import add_shared_objects
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.stand_ins import add_stand_ins
 from kagent_render.compiler.targets.base import ActorTemplate, Manifest
@@ -63,7 +64,12 @@ from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
 from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
-from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
+from kagent_render.manifests.decoding import (
+    DecodedDocument,
+    decode_document,
+    decode_documents,
+    decode_for_controller,
+)
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
 from kagent_render.manifests.hub import (
     AgentTemplate,
@@ -174,9 +180,14 @@ def prepare(
         decode_one: Validates one document. Callers can pass a caching version.
         diagnose: Returns the diagnostics of an agent's sandboxes. Callers can pass a caching version.
     """
+    for_controller = config.locks_only or config.replaces_runtimes
+    if for_controller:
+        decode_one = partial(decode_for_controller, decode_one)
     decoded, diagnostics = decode_documents(documents, decode_one)
     v0_agents: tuple[V0Agent, ...] = ()
-    if config.locks_only or config.replaces_runtimes:
+    if for_controller:
+        decoded, refused = add_shared_objects(decoded)
+        diagnostics += refused
         v0_agents = tuple(compile_v0_agents(documents, pins, find_service, strict=strict))
         diagnostics = [it for it in diagnostics if not _is_about_v0_support(it)]
     if config.replaces_runtimes:

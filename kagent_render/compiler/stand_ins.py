@@ -50,7 +50,7 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
     tables: dict[str, dict[Any, Any]] = {it: dict(getattr(inventory, it)) for it, _ in _KINDS.values()}
     warnings = []
-    for referrer, field, kind, name in _find_references(inventory):
+    for referrer, field, kind, name in find_references(inventory):
         (attribute, reason), namespace = _KINDS[kind], referrer.namespace
         scope = (kind, namespace) if attribute == "mcp_servers" else (namespace,)
         known = getattr(inventory, attribute)
@@ -71,7 +71,7 @@ def list_templates(inventory: Inventory) -> list[AgentTemplate]:
     return [*inventory.templates.values(), *inline]
 
 
-def _find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
+def find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
     """Yield each reference as (referring object, field below `spec`, target kind, target name)."""
     for agent in inventory.agents.values():
         yield agent, ("harnessRef", "name"), "Harness", agent.harness

@@ -160,6 +160,17 @@ def decode_document(document: Document) -> DecodedDocument:
     return DecodedDocument(document, None, diagnostics)
 
 
+def decode_for_controller(
+    decode_one: Callable[[Document], DecodedDocument], document: Document
+) -> DecodedDocument:
+    """Call `decode_one`, then accept what only kagent's controller supports. See `validate_document`."""
+    decoded = decode_one(document)
+    kind_version = KIND_VERSIONS.get((document.ref.api_version, document.ref.kind))
+    if decoded.resource is None and kind_version is not None and document.ref.api_version == KAGENT_V1:
+        return _decode_primary(document, kind_version, for_controller=True)
+    return decoded
+
+
 def restore_decoded(document: Document, resource: Resource | None) -> DecodedDocument:
     """Build the result of `decode_document` from a cached object, without validating it again."""
     return DecodedDocument(document, resource, deferred=isinstance(resource, ConfigMap | Secret))
@@ -194,7 +205,9 @@ def _decode_supporting(
     return DecodedDocument(document, result, deferred=True)
 
 
-def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
+def _decode_primary(
+    document: Document, kind_version: KindVersion, *, for_controller: bool = False
+) -> DecodedDocument:
     if errors := _check_not_encrypted(document) + check_variables(document) + _check_secret_names(document):
         return DecodedDocument(document, None, errors)
     errors = list(
@@ -202,7 +215,9 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
             document, any_name=not kind_version.validates_name, annotations=kind_version.reads_annotations
         )
     )
-    spec, validated, diagnostics = validate_document(document, kind_version.model)
+    spec, validated, diagnostics = validate_document(
+        document, kind_version.model, for_controller=for_controller
+    )
     if validated is None or errors:
         return DecodedDocument(document, None, errors + diagnostics)
     return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)

@@ -69,7 +69,8 @@ def report_missing(
         namespace: The namespace of the missing object. Defaults to that of `referrer`.
         similar: The name of an existing object that the user may have meant.
     """
-    namespace = namespace or referrer.ref.namespace or ""
+    home, _, name = name.rpartition("/")
+    namespace = home or namespace or referrer.ref.namespace or ""
     message = f"no {kind} `{name}` in namespace `{namespace}`"
     if name in _CHART_OBJECTS.get(kind, ()):
         message += "; kagent's Helm chart installs an object with this name"

@@ -131,7 +131,7 @@ class _KagentV1Generator(_ManifestGenerator):
 
     def model_schema(self, schema: core_schema.ModelSchema) -> Schema:
         result = super().model_schema(schema)
-        namespace = {"description": "If set, it must be this object's own namespace.", "type": "string"}
+        namespace = {"description": "Another namespace needs the target `kagent/v1`.", "type": "string"}
         for name in result["properties"].keys() & NAMESPACED_REFERENCES:
             field = result["properties"][name]
             reference = self.resolve_ref_schema(field)

@@ -69,7 +69,7 @@ class HeaderSource(StrictModel):
 
 
 class AllowedNamespaces(StrictModel):
-    """Namespaces that may use the server. The renderer supports only same-namespace references."""
+    """Namespaces whose agents may use this object, if kagent's controller runs them."""
 
     allowed_from: Annotated[Literal["All", "Same", "Selector"], Field(alias="from")] = "Same"
     """Whether to allow all namespaces, the same namespace, or those matching `selector`."""

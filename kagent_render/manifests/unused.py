@@ -8,6 +8,7 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, walk_fields
 
 _OPTIONAL_KINDS: Final = frozenset({"ModelConfig", "RemoteMCPServer", "MCPServer"})
 
@@ -32,6 +33,14 @@ def downgrade_unused(diagnostics: Iterable[Diagnostic], documents: Sequence[Docu
         for kind, name in find_references(document.value.get("spec"))
         for namespace in (document.ref.namespace, None)
     }
+    # A reference may name another namespace.
+    for document in documents:
+        for field, text in walk_fields(document.value.get("spec")):
+            if field[-1:] == ("namespace",):
+                name = str(get_field(document.value, "spec", *field[:-1], "name"))
+                used.update(
+                    (kind, text, name) for kind in _OPTIONAL_KINDS if document.ref.group == "api.kagent.dev"
+                )
     for index, ref in errors:
         if (ref.kind, ref.namespace, ref.name) not in used:
             result[index] = dataclasses.replace(result[index], severity=Severity.WARNING)

@@ -10,12 +10,14 @@ from __future__ import annotations
 import dataclasses
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Set
+from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
 from kagent_render.common.formats.document import Document
@@ -26,6 +28,7 @@ from kagent_render.manifests.credentials import check_credential_literals, conta
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.shape import FieldShape, apply_defaults, find_field_shape, get_shape
+from kagent_render.manifests.syntax import is_dns_label
 
 SPEC: Final = ("spec",)
 
@@ -74,22 +77,41 @@ class FieldProblem:
 
 
 def validate_document(
-    document: Document, model: type[StrictModel]
+    document: Document, model: type[StrictModel], *, for_controller: bool = False
 ) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
     """Validate a manifest's `spec`.
 
     Return the raw spec with defaults applied, the parsed pydantic object (None if invalid) and diagnostics.
+
+    Set `for_controller` if kagent's controller runs the agent. It may be newer than we are, so an unknown
+    field is left out with a warning. A reference to another namespace gets the name `NAMESPACE/NAME`.
     """
     raw_spec = document.value.get("spec")
     if not isinstance(raw_spec, dict):
         return {}, None, [_missing_spec_error(document, raw_spec)]
     spec, tolerated = _drop_empty_strings(model, apply_defaults(model, raw_spec))
     validated, problems = validate_spec(model, spec)
-    if redundant := [it.field for it in problems if _names_own_namespace(document, it)]:
-        for field in redundant:
-            del _value_at(spec, field[len(SPEC) : -1])["namespace"]
+    unknown = [problem for problem in problems if for_controller and _may_be_newer(problem)]
+    diagnostics = [
+        replace(_to_diagnostic(document, model, spec, problem), severity=Severity.WARNING)
+        for problem in unknown
+    ]
+    namespaces = {}
+    for problem in filter(partial(_is_namespaced_reference, document), problems):
+        namespace = _value_at(document.value, problem.field) or document.ref.namespace
+        if namespace == document.ref.namespace or (
+            for_controller and isinstance(namespace, str) and is_dns_label(namespace)
+        ):
+            namespaces[problem.field] = namespace
+    if unknown or namespaces:
+        for field in (*(problem.field for problem in unknown), *namespaces):
+            del _value_at(spec, field[len(SPEC) : -1])[field[-1]]
         validated, problems = validate_spec(model, spec)
-    diagnostics = [_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems]]
+    for field, namespace in namespaces.items():
+        if validated is not None and namespace != document.ref.namespace:
+            _value_at(spec, field[len(SPEC) : -1])["namespace"] = namespace
+            validated = _qualify(validated, field[len(SPEC) : -1], namespace)
+    diagnostics += (_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems])
     diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
     return (
         spec,
@@ -98,17 +120,31 @@ def validate_document(
     )
 
 
-def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
-    """Return whether a cross-namespace error is about a reference that stays in the document's namespace.
+def _may_be_newer(problem: FieldProblem) -> bool:
+    # A field of an older API, such as `toolNames`, or a pasted `apiKey` is a mistake in any release.
+    return problem.reason is Reason.UNKNOWN_FIELD and not problem.moved and not problem.sensitive
 
-    kagent 1.0 allows `namespace` in references to models and MCP servers, so such an error is dropped.
-    """
+
+def _is_namespaced_reference(document: Document, problem: FieldProblem) -> bool:
+    """Return whether an error is about the `namespace` of a model or MCP server, which kagent 1.0 allows."""
     return (
         problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
         and document.ref.api_version == KAGENT_V1
         and problem.field[-2] in NAMESPACED_REFERENCES
-        and _value_at(document.value, problem.field) in (document.ref.namespace, "", None)
     )
+
+
+def _qualify(validated: Any, path: FieldPath, namespace: str) -> Any:
+    """Return a copy of a validated spec in which the reference at `path` has the name `NAMESPACE/NAME`."""
+    if not path:
+        return validated.model_copy(update={"name": f"{namespace}/{validated.name}"})
+    if isinstance(validated, list):
+        return [
+            _qualify(item, path[1:], namespace) if index == path[0] else item
+            for index, item in enumerate(validated)
+        ]
+    name = next(name for name, info in type(validated).model_fields.items() if info.alias == path[0])
+    return validated.model_copy(update={name: _qualify(getattr(validated, name), path[1:], namespace)})
 
 
 def _missing_spec_error(document: Document, raw_spec: object) -> Diagnostic:

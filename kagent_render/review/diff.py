@@ -65,6 +65,7 @@ from kagent_render.review.snapshot import (
     find_unpinned_edits,
     load_snapshot,
 )
+from kagent_render.review.unmodeled import compare_unmodeled
 from kagent_render.review.unreviewed import find_unreviewed
 from kagent_render.sources.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
 from kagent_render.sources.inventory import complete_both
@@ -343,6 +344,8 @@ class _ReviewBuilder:
         yield from self._dependencies.compare_agent(before, after)
         if LockState.FAILED in (before.state.state, after.state.state):
             yield from compare_manifests(before, after)
+        else:
+            yield from compare_unmodeled(before.used, after.used)
         # Within a project, `find_changed_entrypoints` does this.
         if before.is_inferred or after.is_inferred:
             old, new = self._base.list_namesakes(before), self._head.list_namesakes(after)

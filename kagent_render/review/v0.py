@@ -105,8 +105,12 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         elif not is_known or not _is_within(field, _MODELED_FIELDS):
             is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
             yield replace(fact, topic=topics.HARMLESS if is_harmless else topics.SETTING, name=field)
+    # A field with a rule of its own may have parts that the rule does not know, such as a `Builtin` tool.
+    resolved_tools = {use.field[:4] for use in member.uses if use.tool}
     for at, _ in v0.check_shape(spec, v0.AGENT_SHAPE, ("spec",)):
-        if v0.is_prompt_source(at) or at[2:3] in (("gitRefs",), ("s3Refs",)):  # unknown parts of a reference
+        parent = re.sub(r"^spec\.((declarative|byo)\.)?", "", v0.format_pattern(at[:-1]))
+        is_reported = at[:4] in resolved_tools and "headersFrom" not in at  # by `_use_facts`
+        if _is_within(parent, _MODELED_FIELDS) and not is_reported:
             yield literal_fact(topics.SETTING, path, v0.format_pattern(at), str(member.get(*at)))
     for name, value in as_mapping(member.get("metadata", "annotations")).items():
         topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
