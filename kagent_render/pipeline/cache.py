@@ -328,7 +328,8 @@ class ParseCache:
         if cached is not None:
             return cached
         decoded = decode_document(document)
-        self._decoded[document.path].append(decoded)
+        if document.entrypoint is None:  # A chart's object is not part of the file that it points at.
+            self._decoded[document.path].append(decoded)
         return decoded
 
     def save(self, excluded: Collection[str]) -> None:

@@ -149,8 +149,13 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         open_render_cache(enabled=options.uses_render_cache) as cache,
     ):
         unread = escalate_for_missing_plugins(root, config, sources)
+        documents = list(sources.documents)
+        if config.replaces_runtimes:  # Only a local run may depend on a downloaded chart.
+            from kagent_render.pipeline.inventory import find_chart_objects
+
+            documents += find_chart_objects(root, documents, options, progress)
         preparation = prepare(
-            sources.documents,
+            documents,
             config,
             read_records(root.files, config, load_catalog(stock=config.locks_only)),
             fetch,

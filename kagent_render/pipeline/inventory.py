@@ -1,4 +1,4 @@
-"""Open the inventory of a repository for `diff`, `show` and `graph`, with its projects and chart downloads.
+"""Open the inventory of a repository, with its projects and chart downloads.
 
 Locks and `check` never use the inventory, so they do not depend on a download.
 """
@@ -19,18 +19,21 @@ from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
 from kagent_render.manifests.objects import is_foreign_agent
-from kagent_render.pipeline.cache import RenderCache, cache_key
+from kagent_render.pipeline.cache import RenderCache, cache_key, open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_directory, open_roots_at
+from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.checkout import Checkout, is_within, parent_paths
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.environments import CompiledObjects, Environment, infer_environments
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import Gap, Source
+from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.references import ObjectGraph, is_agent
 from kagent_render.sources.releases import Release, RemoteChart, read_listed
 
+_CHART_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "ConfigMap")
 _OWN_DIRECTORIES: Final = (".kagent/artifacts", ".kagent/tools", ".kagent/tests")
 
 
@@ -230,3 +233,30 @@ class RepositoryView:
         return self._options.stdin is not None or any(
             is_within(path, self._selected) for path in (source.path, *source.inputs)
         )
+
+
+def find_chart_objects(
+    root: Root, documents: Sequence[Document], options: RunOptions, progress: Progress
+) -> list[Document]:
+    """Return the models, MCP servers and prompts that a project lacks and that a Helm release supplies.
+
+    `run`, `test` and `tools` add them to the project. If a chart cannot be built, its objects stay missing.
+    """
+    own = ObjectGraph(documents)
+    own.follow(filter(is_agent, documents))
+    missing = sorted(
+        (reference for reference in own.missing if reference.is_compiled and reference.kind in _CHART_KINDS),
+        key=str,
+    )
+    if not missing:
+        return []
+    with open_render_cache(enabled=options.uses_render_cache) as builds:
+        inventory = RepositoryView(options, root.repository_files, builds, progress, {}).inventory
+        inventory.complete()
+    found = {}
+    for reference in missing:
+        for document in inventory.graph.find(reference.kind, reference.namespace, reference.name):
+            if any(isinstance(source, HelmSource) for source in inventory.owners[document]):
+                placed = with_default_namespace(document, reference.namespace)
+                found[placed.ref] = placed
+    return list(found.values())

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from kagent_render import Project
 from tests.artifacts.oci.registry import serving_registry
 from tests.inputs.charts import (
     AGENT,
@@ -23,7 +24,7 @@ from tests.inputs.charts import (
     with_wrapper,
 )
 from tests.inputs.repository import OLD_AGENTS, Repository, patch
-from tests.migrate.samples import agent, manifest, tool
+from tests.migrate.samples import MODEL, agent, manifest, tool
 from tests.running import Run, run
 from tests.servers import ScriptedServer, serving
 
@@ -60,6 +61,7 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     package(directory, {**chart_files("broken", "2.0.0"), "broken/templates/ui.yaml": '{{ fail "no" }}'})
     chart = {"apiVersion": "v2", "name": "orders", "version": "1.0.0"}
     package(directory, {"orders/Chart.yaml": chart, "orders/templates/server.yaml": SERVER})
+    package(directory, {**chart_files("model", "0.1.0"), "model/templates/model.yaml": MODEL})
     helm("repo", "index", ".", cwd=directory)
     return directory
 
@@ -241,3 +243,9 @@ def test_locks_need_no_download(bare: Repository, server: ScriptedServer) -> Non
     bare.write({**INSTALLERS["entrypoint"](server.url, "1.0.0", {}), "agents.yaml": OLD_AGENTS})
     assert [run(command, cwd=bare.path).status for command in ("render", "check")] == [0, 0]
     assert server.requests == []
+
+
+def test_local_run_gets_the_charts_model(bare: Repository, server: ScriptedServer) -> None:
+    bare.write({**INSTALLERS["entrypoint"](server.url, "0.1.0", {}), "agent.yaml": agent()})
+    assert b"gpt-5-mini" in b"".join(Project.open(bare.path).preview().files.values())
+    assert "gpt-5-mini" not in bare.render()

@@ -7,6 +7,7 @@ locks. The limits below follow kagent's documentation and source code. See `docs
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -56,7 +57,9 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     """
     names = {variable.name for variable in env}
     added = (EnvVar(name, "") for name in _CONTROLLER_VARIABLES if name not in names)
-    yield from check_env_limits(_LIMITS, (*env, *added), ())
+    # A Secret gets only a placeholder here. `credentials.py` checks its name, which may have a namespace.
+    own = (variable if isinstance(variable.value, str) else replace(variable, value="") for variable in env)
+    yield from check_env_limits(_LIMITS, (*own, *added), ())
     size = sum(document.size for document in documents)
     if size > _MAX_CONFIG_BYTES and (origin := documents[0].origin):
         yield origin.document.diagnostic(
