@@ -19,6 +19,9 @@ from kagent_runtime.usage import Usage
 MAX_MODEL_REQUESTS: Final = 50
 """The limit on model requests per user message, including requests by sub-agents in the same sandbox."""
 
+MAX_CALLS_PER_RESPONSE: Final = 32
+MAX_CALLS_PER_TURN: Final = 200
+
 _MAX_NOTICE_LENGTH: Final = 500
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
 _MIN_SECRET_LENGTH: Final = 8
@@ -96,6 +99,7 @@ class Progress:
     decisions: list[Decision]
     waiting: list[ToolCall] = field(default_factory=list)
     requests: int = 0
+    calls: int = 0
     has_text: bool = False
 
     def take_decisions(self, agent: str) -> list[Decision]:
@@ -105,12 +109,18 @@ class Progress:
         return own
 
     def count_request(self) -> None:
-        """Count one model request. Raise TurnError if this turn exceeds `MAX_MODEL_REQUESTS`."""
+        """Count one model request. Raise TurnError if this turn has made too many requests or tool calls."""
         self.requests += 1
-        if self.requests > MAX_MODEL_REQUESTS:
+        has_many_calls = self.calls > MAX_CALLS_PER_TURN
+        if has_many_calls or self.requests > MAX_MODEL_REQUESTS:
+            limit = (
+                f"{MAX_CALLS_PER_TURN} tool calls"
+                if has_many_calls
+                else f"{MAX_MODEL_REQUESTS} model requests"
+            )
             raise TurnError(
                 "TOOL_LOOP_LIMIT",
-                f"the agent was still calling tools after the limit of {MAX_MODEL_REQUESTS} model requests",
+                f"the agent was still calling tools after the limit of {limit}",
                 "ask the agent to continue, or check its prompt and tools for a loop",
             )
 

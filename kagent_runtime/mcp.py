@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 import httpx2
+from anyio.abc import ObjectReceiveStream
 from mcp import Client, MCPError, types
 from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
@@ -45,6 +46,8 @@ _GATEWAY_OUTAGE_SECONDS: Final = 90.0
 This leaves time for another replica to take over the task and send the actor a new bearer token.
 """
 _STATE_LOST: Final = "restarted its session, so any state from earlier calls, such as a selection, is gone"
+
+_RAW_TOOLS: Final = "kagent.dev/tools"
 
 _STATUSES: Final = contextvars.ContextVar[list[int]]("statuses")
 """The HTTP statuses of the current tool call. The MCP SDK preserves the caller's context variables."""
@@ -152,13 +155,16 @@ class _Server:
                 definitions = read_pin(progress.turn.directory, binding.pin)
                 if is_available:
                     self._report_drift(definitions, binding, progress.turn)
+            for name in self._session.invalid if self._session and not binding.tools else ():
+                progress.turn.notify(describe_invalid(self.name, name))
             for name in binding.tools or definitions:
                 if is_available and name not in self._offered:
                     near = "".join(
                         f"; did you mean `{it}`?" for it in get_close_matches(name, definitions, 1)
                     )
                     problems.append(
-                        f"the MCP server `{self.name}` has no tool `{name}`{'' if binding.pin else near}"
+                        f"the MCP server `{self.name}` has no valid tool `{name}`"
+                        + ("" if binding.pin else near)
                     )
                 tool = definitions.get(name, {"inputSchema": {"type": "object"}})
                 call = partial(self._call, name, progress, known, is_approved=binding.require_approval)
@@ -245,6 +251,7 @@ class _Session:
     Attributes:
         identity: A random name for the session, or empty if the server keeps no sessions.
         has_expired: Whether the server answered that it does not know the session.
+        invalid: The names of the tools that the latest `list_tools` left out.
     """
 
     _client: Client
@@ -262,6 +269,7 @@ class _Session:
         self._status = 0
         self.identity = ""
         self.has_expired = False
+        self.invalid: list[str] = []
 
     @property
     def is_open(self) -> bool:
@@ -288,15 +296,23 @@ class _Session:
 
     async def list_tools(self) -> dict[str, Definition]:
         offered: dict[str, Definition] = {}
+        listed, cursors = set[str](), list[str | None]()
+        cursor = None
         try:
             async with asyncio.timeout(self._connect_seconds):
-                page = await self._client.list_tools(cache_mode="bypass")
-                offered |= {tool.name: _define(tool) for tool in page.tools}
-                while page.next_cursor:
-                    page = await self._client.list_tools(cursor=page.next_cursor, cache_mode="bypass")
-                    offered |= {tool.name: _define(tool) for tool in page.tools}
+                while cursor not in cursors:  # Some servers repeat the cursor of their last page.
+                    cursors.append(cursor)
+                    page = await self._client.list_tools(cursor=cursor, cache_mode="bypass")
+                    callable_names = {tool.name for tool in page.tools}
+                    for tool in (page.meta or {})[_RAW_TOOLS]:
+                        listed.add(name := str(tool.get("name")))
+                        if name in callable_names:
+                            with contextlib.suppress(ValueError):
+                                offered[name] = _define(tool)
+                    cursor = page.next_cursor or None
         except Exception as error:
             raise self._unavailable(error) from None
+        self.invalid = sorted(listed - offered.keys())
         return offered
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> types.CallToolResult:
@@ -317,7 +333,7 @@ class _Session:
             if self._status > 400 or error.code == types.CONNECTION_CLOSED:
                 raise self._unavailable(error, "; the call may or may not have taken effect") from None
             raise ToolError(error.message) from None
-        except (RuntimeError, ValueError) as error:  # The SDK validates the result and its output schema.
+        except (RuntimeError, ValueError) as error:  # The SDK validates the result.
             cause = str(error).partition("\n")[0]
             raise ToolError(f"The call ran, but its result is invalid: {cause}") from None
         except Exception as error:
@@ -328,7 +344,7 @@ class _Session:
         try:
             async with contextlib.AsyncExitStack() as stack:
                 client = Client(
-                    await self._transport(stack),
+                    _read_leniently(await self._transport(stack)),
                     read_timeout_seconds=self._connect_seconds,
                     mode="legacy" if self._sse else "auto",
                 )
@@ -393,24 +409,70 @@ class _Session:
         return _UnavailableError(f"cannot use the MCP server `{self._name}` at {host} ({cause}){effect}")
 
 
-async def list_definitions(name: str, params: ServerParams, *, sse: bool) -> list[Definition]:
-    """Connect to a server and return the definitions of its tools. Raise ToolError on failure."""
+@dataclass
+class _LenientStream(ObjectReceiveStream[Any]):
+    """Hides tool definitions from the MCP SDK, which rejects a whole list if it dislikes one of them.
+
+    The SDK gets what it needs to call each tool, and the definitions move to the list's `_meta` field.
+    Without output schemas, it also cannot discard the result of a call that has already run.
+    """
+
+    stream: Any
+
+    async def receive(self) -> Any:
+        item = await self.stream.receive()
+        result = getattr(getattr(item, "message", None), "result", None)
+        if isinstance(result, dict) and isinstance(result.get("tools"), list):
+            tools = [tool if isinstance(tool, dict) else {} for tool in result["tools"]]
+            result.update(tools=[_outline(tool) for tool in tools], _meta={_RAW_TOOLS: tools})
+        return item
+
+    async def aclose(self) -> None:
+        await self.stream.aclose()
+
+
+@contextlib.asynccontextmanager
+async def _read_leniently(transport: Any) -> AsyncIterator[Any]:
+    async with transport as (read, write):
+        yield _LenientStream(read), write
+
+
+def _outline(tool: Definition) -> Definition:
+    """Return a valid definition with a tool's name and arguments, which the SDK may copy to HTTP headers."""
+    properties = {}
+    match tool:
+        case {"inputSchema": {"properties": dict(declared)}}:
+            properties = {name: schema for name, schema in declared.items() if isinstance(schema, dict)}
+    return {"name": str(tool.get("name")), "inputSchema": {"type": "object", "properties": properties}}
+
+
+def describe_invalid(server: str, tool: str) -> str:
+    """Return the warning about a tool whose definition cannot be used."""
+    return f"the tool `{tool}` of the MCP server `{server}` is left out, because its definition is invalid"
+
+
+async def list_definitions(
+    name: str, params: ServerParams, *, sse: bool
+) -> tuple[list[Definition], list[str]]:
+    """Return a server's tool definitions, and the names of invalid ones. Raise ToolError on failure."""
     session = _Session(name, params, params.headers, sse=sse)
     await session.open()
     try:
-        return list((await session.list_tools()).values())
+        return list((await session.list_tools()).values()), session.invalid
     finally:
         session.close()
         await session.wait_closed()
 
 
-def _define(tool: types.Tool) -> Definition:
-    """Return the parts of a tool's definition that `kagent-apply tools pin` saves in Git."""
+def _define(listed: Definition) -> Definition:
+    """Return the parts of a tool's definition that are pinned in Git. Raise ValueError if one is invalid."""
+    fields = {key: listed.get(key) for key in ("name", "description", "annotations")}
+    tool = types.Tool.model_validate({**fields, "inputSchema": listed.get("inputSchema") or {}})
     hints = tool.annotations and tool.annotations.model_dump(by_alias=True, exclude_none=True, mode="json")
     optional = {"description": tool.description, "annotations": hints}
     return {
         "name": tool.name,
-        **{key: it for key, it in optional.items() if it},
+        **{key: value for key, value in optional.items() if value},
         "inputSchema": tool.input_schema,
     }
 
@@ -440,12 +502,14 @@ def _result_text(result: types.CallToolResult) -> str:
     """Return a tool result as text, including any structured content. Raise ToolError if the call failed."""
     texts = [_content_text(content) for content in result.content]
     data = result.structured_content
-    # The Python SDK wraps a result that is not an object in `{"result": ...}`.
-    plain = data["result"] if isinstance(data, dict) and data.keys() == {"result"} else data
     parsed = [_parse_json(text) for text in texts]
-    if data is not None and not any(
-        it in texts or it in parsed or it in (texts, parsed) for it in (data, plain)
-    ):
+    blocks = [content.model_dump(by_alias=True, exclude_none=True, mode="json") for content in result.content]
+    copies = [*texts, *parsed, texts, parsed, blocks, "\n".join(texts)] if texts else []
+    # Servers repeat the content as the structured result, or as a field of it, such as `result` or `content`.
+    if isinstance(data, dict) and data not in copies:
+        repeated = {key: "(see above)" for key, value in data.items() if value in copies}
+        data = None if repeated.keys() == data.keys() else data | repeated
+    if data is not None and data not in copies:
         texts.append(json.dumps(data, ensure_ascii=False))
     if result.is_error:
         raise ToolError("\n".join(texts))

@@ -63,19 +63,9 @@ def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
             f"the `{config.engine}` engine is not installed",
             f"install `{extra}`, or use the image for this engine",
         )
-    if config.engine == "python":
-        from kagent_runtime.python.agent import PythonEngine
+    from kagent_runtime.agent import AgentEngine
 
-        return PythonEngine(config)
-    from kagent_runtime.sdk.agent import SdkEngine
-
-    if config.engine == "claude":
-        from kagent_runtime.sdk.claude import ClaudeSession
-
-        return SdkEngine(config, ClaudeSession)
-    from kagent_runtime.sdk.codex import CodexSession
-
-    return SdkEngine(config, CodexSession)
+    return AgentEngine(config)
 
 
 async def _serve(actor: Actor) -> None:

@@ -12,9 +12,6 @@ from kagent_runtime.engine import TurnError
 NO_KEY: Final = "none"
 """A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
 
-REJECTED_INPUT: Final = ("MODEL_CONTEXT_EXCEEDED", "MODEL_REQUEST_REJECTED")
-"""The reason codes for which repeating the same model request would fail again."""
-
 _PROBLEMS: Final = {
     "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
     "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
@@ -45,6 +42,26 @@ def api_key(config: ModelConfig, variable: str) -> str:
             "set `apiKeySecret` and `apiKeySecretKey` in the ModelConfig, and provide that Secret",
         )
     return key or NO_KEY
+
+
+def list_variants(config: ModelConfig) -> list[ModelConfig]:
+    """Return the ways to call a model, starting with the configured one.
+
+    OpenAI's current models reject `max_tokens` in Chat Completions, and tools unless reasoning is off.
+    A deployment or a gateway can give such a model any name, so only its answer identifies it.
+    """
+    variants = [config]
+    if config.type not in ("openai", "azure_openai", "foundry") or config.api_format == "responses":
+        return variants
+    if config.max_tokens and not config.max_completion_tokens:
+        config = config.model_copy(update={"max_completion_tokens": config.max_tokens})
+        variants.append(config)
+    # The Responses API lacks these options.
+    if (config.seed, config.frequency_penalty, config.presence_penalty) == (None, None, None):
+        variants.append(config.model_copy(update={"api_format": "responses"}))
+    if not config.reasoning_effort:
+        variants.append(config.model_copy(update={"reasoning_effort": "none"}))
+    return variants
 
 
 def reason_for_status(status: int) -> str:

@@ -7,7 +7,7 @@ import json
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, Literal
 from uuid import uuid4
@@ -57,6 +57,7 @@ class AgentTool:
         call: Runs the tool. It raises ToolError to show an error to the model.
         server: The name of the tool's MCP server.
         session: Returns the identity of the server's current session, or an empty string if it has none.
+        real_names: The real name of each argument that the model knows by another one.
     """
 
     kind: Literal["tool", "skill", "shared", "dedicated"]
@@ -68,6 +69,7 @@ class AgentTool:
     server: str = ""
     session: Callable[[], str] = str
     is_available: bool = True
+    real_names: Mapping[str, str] = field(default_factory=dict)
 
     async def invoke(
         self,
@@ -87,6 +89,7 @@ class AgentTool:
             ApprovalRequiredError: This call, or a call by a Shared sub-agent, needs approval. The pending
                 call was added to `progress.waiting`.
         """
+        arguments = {self.real_names.get(name, name): value for name, value in arguments.items()}
         if self.needs_approval and approval is None:
             call = ToolCall(call_id, self.name, arguments, agent, server=self.server, session=self.session())
             progress.waiting.append(call)

@@ -1,1 +1,1 @@
-"""Runs the agents of the `python` Harness variant, using pydantic-ai to call models and tools."""
+"""Call the models of the `python` engine through pydantic-ai."""

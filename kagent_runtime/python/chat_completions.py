@@ -40,17 +40,6 @@ class _Stream(OpenAIStreamedResponse):
 class ChatModel(OpenAIChatModel):
     """A client that tolerates the streaming quirks of OpenAI-compatible servers."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        completions: Any = self.client.chat.completions
-        create = completions.create
-
-        def create_quickly(*, messages: object, extra_body: Any = None, **options: Any) -> Any:
-            # The SDK would spend a third of a long turn's CPU converting messages that are already JSON.
-            return create(messages=[], extra_body={**(extra_body or {}), "messages": messages}, **options)
-
-        completions.create = create_quickly
-
     @property
     def streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
         """The class that reads a streamed response."""

@@ -128,6 +128,7 @@ def _openai(config: ModelConfig) -> Model:
     provider, sampling = OpenAIProvider(openai_client=client), _sampling(config)
     settings = _settings(config, extra_body=sampling, openai_reasoning_effort=config.reasoning_effort)
     # OpenAI's current models reject tools in Chat Completions, which is the default of `apiFormat`.
+    # That is certain only without a gateway. Elsewhere the model's answer decides: see `list_variants`.
     needs_responses = (
         client.base_url.host == "api.openai.com"
         and (provider.model_profile(config.model) or {}).get(
@@ -167,21 +168,37 @@ def _mistral(config: ModelConfig) -> Model:
 
 
 def _azure(config: ModelConfig) -> Model:
-    from openai import AsyncAzureOpenAI
+    from openai import AsyncAzureOpenAI, AsyncOpenAI
+    from pydantic_ai.models.openai import OpenAIResponsesModel
+    from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.azure import AzureProvider
 
     from kagent_runtime.python.chat_completions import ChatModel
 
+    name = config.deployment or config.model
+    key = api_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY")
+    settings = _settings(
+        config, extra_body=_sampling(config), openai_reasoning_effort=config.reasoning_effort
+    )
+    if config.api_format == "responses":
+        # Most values of `apiVersion` are older than the Responses API. Azure's `v1` path needs no version.
+        url = f"{config.endpoint.rstrip('/')}/openai/v1"
+        unversioned = AsyncOpenAI(
+            base_url=url, api_key=key, default_headers={"api-key": key}, http_client=_http_client(config)
+        )
+        provider = AzureProvider(openai_client=unversioned)
+        settings = cast(ModelSettings, {**settings, "openai_store": False})
+        return OpenAIResponsesModel(
+            name, provider=provider, settings=settings, profile=provider.model_profile(config.model)
+        )
     client = AsyncAzureOpenAI(
         azure_endpoint=config.endpoint,
         api_version=config.api_version,
-        api_key=api_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY"),
+        api_key=key,
         http_client=_http_client(config),
     )
-    settings = _settings(config, extra_body=_sampling(config))
-    return ChatModel(
-        config.deployment or config.model, provider=AzureProvider(openai_client=client), settings=settings
-    )
+    profile = OpenAIModelProfile(openai_chat_function_tools_require_reasoning_off=False)
+    return ChatModel(name, provider=AzureProvider(openai_client=client), settings=settings, profile=profile)
 
 
 def _ollama(config: ModelConfig) -> Model:
@@ -320,7 +337,8 @@ def _classify(error: BaseException, status: int) -> str:
         return "MODEL_AUTHENTICATION_FAILED"
     if any("Credential" in type(each).__name__ for each in (error, error.__cause__)):  # botocore, google-auth
         return "MODEL_KEY_MISSING"
-    is_too_large = isinstance(error, exceptions.ModelAPIError) and _TOO_LARGE.search(str(error))
+    # An outage or a throttled stream can use the same words: "Too many tokens, please wait".
+    is_too_large = 400 <= status < 500 and _TOO_LARGE.search(str(error))
     if status == 429 and "request too large" not in str(error).lower():  # OpenAI's limit of tokens per minute
         return "MODEL_RATE_LIMITED"
     if status == 413 or is_too_large or isinstance(error, exceptions.ModelContextWindowExceededError):

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import random
 from collections.abc import Callable
-from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from pydantic_ai import direct, exceptions, messages
 from pydantic_ai.messages import ModelMessage, ModelResponse
 from pydantic_ai.models import Model, ModelRequestParameters
 from pydantic_ai.models.instrumented import InstrumentationSettings
+from pydantic_ai.output import OutputObjectDefinition
 
 from kagent_runtime.engine import Turn, TurnError, root_cause
-from kagent_runtime.python.models import explain_error, is_temporary
+from kagent_runtime.python.models import create_model, explain_error, is_temporary
+from kagent_runtime.requests import Caller, Context, Request
 from kagent_runtime.tracing import is_exporting
 
 RETRY_DELAYS: Final = (0.5, 1.0, 2.0)
@@ -23,57 +25,49 @@ RETRY_DELAYS: Final = (0.5, 1.0, 2.0)
 _MAX_RETRY_AFTER_SECONDS: Final = 60.0
 
 
-@dataclass(slots=True)
-class ModelCaller:
-    """Makes requests to one model during one turn, and counts their tokens.
+class ModelCaller(Caller):
+    """Calls models through pydantic-ai. `clients` caches their clients across turns, by `Context.origin`."""
 
-    Attributes:
-        show: Receives each piece of a response's text as it arrives.
-        text: The text of the latest response that has been passed to `show` so far.
-    """
+    def __init__(
+        self, turn: Turn, show: Callable[[str], None] | None, *, clients: dict[str, Model], stream: bool
+    ) -> None:
+        super().__init__(turn, show)
+        self._clients, self._stream = clients, stream
 
-    model: Model
-    stream: bool
-    turn: Turn
-    show: Callable[[str], None] | None = None
-    text: str = ""
-
-    async def send(
-        self, request: list[ModelMessage], parameters: ModelRequestParameters | None = None
-    ) -> ModelResponse:
+    async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
         """Return the model's response. Retry temporary failures, unless some text has already been shown.
 
         Raises:
             TurnError: The model failed.
         """
         self.text = ""
-        delays = iter(RETRY_DELAYS)
+        origin = request.context.origin
+        if origin not in self._clients:
+            self._clients[origin] = create_model(request.context.model, stream=self._stream)
+        model = self._clients[origin]
+        parameters = _build_parameters(model, request.context, self.turn)
+        delays = iter(RETRY_DELAYS if retry else ())
         while True:
             try:
-                return await self._attempt(request, parameters)
+                return await self._attempt(model, request.messages, parameters)
             except Exception as group:
                 error = root_cause(group)
                 if isinstance(error, TurnError) or type(error) is OSError:  # Showing the text failed.
                     raise
-                explained = explain_error(error, self.model)
+                explained = explain_error(error, model)
                 wait = getattr(error, "retry_after", None) or 0.0
                 can_retry = is_temporary(error, explained) and wait <= _MAX_RETRY_AFTER_SECONDS
                 if self.text or not can_retry or (delay := next(delays, None)) is None:
                     raise explained from None
                 await asyncio.sleep(wait or delay * random.uniform(0.75, 1.0))  # noqa: S311 - jitter
 
-    def _show(self, text: str) -> None:
-        if self.show:
-            self.show(text)
-            self.text += text
-
     async def _attempt(
-        self, request: list[ModelMessage], parameters: ModelRequestParameters | None
+        self, model: Model, request: list[ModelMessage], parameters: ModelRequestParameters
     ) -> ModelResponse:
         instrument = is_exporting() and InstrumentationSettings(include_content=False)
-        if self.stream:
+        if self._stream:
             async with direct.model_request_stream(
-                self.model, request, model_request_parameters=parameters, instrument=instrument
+                model, request, model_request_parameters=parameters, instrument=instrument
             ) as events:
                 async for event in events:
                     match event:
@@ -81,16 +75,16 @@ class ModelCaller:
                             messages.PartStartEvent(part=messages.TextPart(content=text))
                             | messages.PartDeltaEvent(delta=messages.TextPartDelta(content_delta=text))
                         ) if text:
-                            self._show(text)
+                            self.show(text)
             response = events.get()
         else:
             response = await direct.model_request(
-                self.model, request, model_request_parameters=parameters, instrument=instrument
+                model, request, model_request_parameters=parameters, instrument=instrument
             )
-            self._show(response.text or "")
+            self.show(response.text or "")
         used = response.usage
         self.turn.usage.add(
-            self.model.model_name,
+            model.model_name,
             used.input_tokens,
             used.output_tokens,
             reasoning=used.output_reasoning_tokens,
@@ -98,7 +92,41 @@ class ModelCaller:
         )
         if response.finish_reason == "length" and not (response.text or response.parts or used.output_tokens):
             # llama.cpp answers like this if the prompt fills the whole window.
-            raise exceptions.ModelHTTPError(413, self.model.model_name, "the prompt fills the context window")
-        if response.finish_reason == "error" or (self.stream and response.finish_reason is None):
-            raise exceptions.ModelAPIError(self.model.model_name, "its response was cut off")
+            raise exceptions.ModelHTTPError(413, model.model_name, "the prompt fills the context window")
+        if response.finish_reason == "error" or (self._stream and response.finish_reason is None):
+            raise exceptions.ModelAPIError(model.model_name, "its response was cut off")
         return response
+
+
+def _build_parameters(model: Model, context: Context, turn: Turn) -> ModelRequestParameters:
+    """Build a request's tool list and output schema. Omit tools whose schemas the provider cannot use."""
+    parameters = ModelRequestParameters()
+    tools, output = context.tools, context.output
+    for tool in tools:
+        try:
+            model.customize_request_parameters(ModelRequestParameters(function_tools=[tool]))
+            parameters.function_tools.append(tool)
+        except (exceptions.UserError, LookupError, TypeError, AttributeError, RecursionError):
+            turn.notify(f"the tool `{tool.name}` is left out, because the model cannot use its input schema")
+    if output is not None:
+        # Anthropic's native structured output forces objects with arbitrary keys to be empty.
+        is_native = (
+            model.profile.get("supports_json_schema_output")
+            and not _has_map(output.json_schema)
+            and (not tools or model.profile.get("google_supports_tool_combination", True))
+        )
+        parameters.output_mode = "native" if is_native else "prompted"
+        parameters.output_object = OutputObjectDefinition(
+            copy.deepcopy(output.json_schema), name="answer", strict=output.strict or None
+        )
+    return parameters
+
+
+def _has_map(schema: dict[str, Any]) -> bool:
+    """Return whether a schema contains an object with arbitrary keys, such as a set of labels."""
+    lists_no_keys = "object" in schema.get("type", ()) and not schema.get("properties")
+    if schema.get("additionalProperties", lists_no_keys) is not False:
+        return True
+    children = [*schema.get("properties", {}).values(), *schema.get("$defs", {}).values()]
+    children += [*schema.get("anyOf", ()), schema.get("items")]
+    return any(_has_map(child) for child in children if isinstance(child, dict))

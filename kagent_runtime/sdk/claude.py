@@ -7,7 +7,9 @@ import contextlib
 import json
 import logging
 import os
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, cast
@@ -23,20 +25,30 @@ from claude_agent_sdk import (
 )
 from mcp import types
 from mcp.server import Server
+from pydantic_ai.messages import (
+    FinishReason,
+    ModelMessage,
+    ModelResponse,
+    ModelResponsePart,
+    TextPart,
+    ThinkingPart,
+    ToolCallPart,
+    ToolReturnPart,
+)
 
 from kagent_runtime.config import ModelConfig
-from kagent_runtime.engine import TurnError, redact
+from kagent_runtime.engine import TurnError
+from kagent_runtime.history import is_prompt, part_text, read_arguments
 from kagent_runtime.providers import api_key, reason_for_status
-from kagent_runtime.replay import PastTurn
-from kagent_runtime.sdk.session import Session, ToolResult, cli_environment
-from kagent_runtime.tools import legal_name
+from kagent_runtime.requests import Context, Request
+from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
 
 _SERVER: Final = "kagent"
-_CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Continue.</system-reminder>"
+_CONTINUE: Final = "<system-reminder>Continue from the results of the tool calls.</system-reminder>"
 """Replaces the user message that Claude Code adds when it resumes a turn."""
 
 _STOP_SECONDS: Final = 5.0
-_INCOMPLETE: Final = {"max_tokens": "MODEL_OUTPUT_LIMIT", "refusal": "MODEL_REPLY_FILTERED"}
+_INCOMPLETE: Final[dict[str, FinishReason]] = {"max_tokens": "length", "refusal": "content_filter"}
 
 _SETTINGS: Final = {
     "CLAUDE_AGENT_SDK_MCP_NO_PREFIX": "1",  # show the model `search` instead of `mcp__kagent__search`
@@ -50,7 +62,6 @@ _SETTINGS: Final = {
     "CLAUDE_CODE_DISABLE_LEGACY_MODEL_REMAP": "1",  # do not replace older models with newer ones
     "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
     "CLAUDE_CODE_DISABLE_NONSTREAMING_FALLBACK": "1",
-    "CLAUDE_CODE_EAGER_FLUSH": "1",
     "CLAUDE_CODE_MAX_MCP_DESCRIPTION_LENGTH": "100000",  # the description of `load_skill` lists all skills
     "CLAUDE_CODE_MAX_RETRIES": "2",
     "CLAUDE_CODE_NO_MODEL_FALLBACK": "1",
@@ -63,70 +74,43 @@ _logger = logging.getLogger(__name__)
 
 
 class ClaudeSession(Session):
-    """One run of Claude Code. Each entry of `history` is a line of Claude Code's transcript file."""
+    """Calls a model through Claude Code."""
 
     program = "Claude Code"
-    _stop_reason = ""
+    _context: Context
+    _results: defaultdict[str, asyncio.Queue[ToolReturnPart]]
+    """The tool results that Claude Code has not asked for yet, by call ID. It asks for one at a time."""
 
-    async def converse(self, prompt: str | None, home: Path) -> None:
-        """Run Claude Code until the model has answered or `should_stop` is true."""
-        options = self._options(home)
-        if prompt is None:
+    async def converse(self, request: Request, home: Path) -> Exchange:
+        """Run Claude Code until the generator is closed."""
+        self._context, self._results = request.context, defaultdict(asyncio.Queue)
+        *earlier, latest = request.messages
+        options = self._options(home, earlier if is_prompt(latest) else request.messages)
+        if not is_prompt(latest):
+            self.has_diverged = True
             options.env |= {
                 "CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1",
                 "CLAUDE_CODE_RESUME_PROMPT": _CONTINUE,
             }
         async with ClaudeSDKClient(options) as client:
             try:
-                if prompt is not None:
-                    await client.query(prompt)
-                result = await self._read_turn(client)
-            except BaseException:
-                await _interrupt(client)
-                raise
-        used = result.usage or {}
-        cached = used.get("cache_read_input_tokens", 0)
-        sent = used.get("input_tokens", 0) + used.get("cache_creation_input_tokens", 0) + cached
-        self.usage.add(self.config.model.model, sent, used.get("output_tokens", 0), cached=cached)
-        if result.is_error and not self.should_stop:
-            raise self._explain(result)
+                if is_prompt(latest):
+                    await client.query(part_text(latest.parts[0]))
+                while True:
+                    results = yield await self._read_response(client)
+                    for result in results:
+                        self._results[result.tool_call_id].put_nowait(result)
+            finally:
+                # Otherwise Claude Code would finish its turn before it exits. It may have exited already.
+                with contextlib.suppress(Exception):
+                    await asyncio.wait_for(client.interrupt(), _STOP_SECONDS)
 
-    def replace_result(self, call_id: str, result: ToolResult) -> None:
-        """Overwrite a `tool_result` block in the transcript."""
-        for entry in reversed(self.history.entries):
-            content = entry.get("message", {}).get("content")
-            for block in content if isinstance(content, list) else ():
-                if block.get("tool_use_id") == call_id:
-                    block.update(content=result.text, is_error=result.failed)
-                    entry.pop("toolUseResult", None)  # a second copy of the old result
-                    return
-
-    def is_prompt(self, entry: Mapping[str, Any]) -> bool:
-        """Return whether a line of the transcript is a message from the user."""
-        return entry["type"] == "user" and isinstance(entry["message"]["content"], str)
-
-    @staticmethod
-    def add_past_turn(past: PastTurn, entries: list[dict[str, Any]]) -> None:
-        """Append a turn as lines of a transcript."""
-        _append_line(entries, "user", past.prompt)
-        for call in past.calls:
-            use = {"id": call.id, "name": legal_name(call.name), "input": call.arguments}
-            result = {"tool_use_id": call.id, "content": call.result, "is_error": call.failed}
-            _append_line(entries, "assistant", [{"type": "tool_use", **use}])
-            _append_line(entries, "user", [{"type": "tool_result", **result}])
-        if past.reply:
-            _append_line(entries, "assistant", [{"type": "text", "text": past.reply}])
-
-    def _options(self, home: Path) -> ClaudeAgentOptions:
+    def _options(self, home: Path, history: Sequence[ModelMessage]) -> ClaudeAgentOptions:
         prompt_file = home / "prompt.txt"  # other users of the machine could read a command-line argument
-        prompt_file.write_text(self.config.instruction, encoding="utf-8")
+        prompt_file.write_text(system_prompt(self._context), encoding="utf-8")
         server = Server(_SERVER, on_list_tools=self._list_tools, on_call_tool=self._call_tool)
-        hooks: Any = {  # the SDK's types omit PostToolBatch
-            "PreToolUse": [HookMatcher(hooks=[self._allow_tool])],
-            "PostToolBatch": [HookMatcher(hooks=[self._after_tools])],
-        }
         return ClaudeAgentOptions(
-            model=self.config.model.model,
+            model=self._context.model.model,
             system_prompt={"type": "file", "path": str(prompt_file)},
             extra_args={"system-prompt-snapshot": "off"},  # otherwise an update keeps the old prompt
             tools=[],
@@ -134,111 +118,144 @@ class ClaudeSession(Session):
             strict_mcp_config=True,
             setting_sources=[],
             permission_mode="dontAsk",
-            hooks=hooks,
+            hooks={"PreToolUse": [HookMatcher(hooks=[self._allow_tool])]},
             verbatim_prompts=True,  # otherwise `/clear` runs a command and `@/proc/self/environ` reads a file
             include_partial_messages=True,
             max_buffer_size=64 << 20,
-            resume=next((each["sessionId"] for each in self.history.entries if "sessionId" in each), None),
-            session_store=cast(SessionStore, _TranscriptStore(self)),  # its other methods are optional
-            session_store_flush="eager",
+            resume=str(uuid4()) if history else None,
+            # The other methods of a store are optional.
+            session_store=cast(SessionStore, _Transcript(history, self._context.model.model)),
             cwd=home,
             env={
                 **cli_environment(home),
                 **_SETTINGS,
-                **_model_variables(self.config.model),
+                **_model_variables(self._context.model),
                 "CLAUDE_CONFIG_DIR": str(home),
             },
             stderr=lambda line: _logger.warning("Claude Code: %s", line),
         )
 
-    async def _read_turn(self, client: ClaudeSDKClient) -> ResultMessage:
+    async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse:
+        """Return the next response that has tool calls, or else the last one."""
+        blocks: list[dict[str, Any]] = []
+        used: dict[str, Any] = {}
+        stop_reason = ""
         async for message in client.receive_response():
             match message:
-                case StreamEvent(event={"type": "message_start"}):
-                    self.start_response()
-                    self._stop_reason = ""
-                case StreamEvent(event={"delta": {"stop_reason": reason}}):
-                    self._stop_reason = reason
-                case StreamEvent(event={"delta": {"type": "text_delta", "text": text}}):
-                    self.write(text)
+                case StreamEvent(event={"type": "message_start", "message": start}):
+                    self.has_diverged |= bool(used)
+                    # Claude Code continues a reply that ran out of tokens. Anything else is a retry.
+                    blocks = [block for block in blocks if stop_reason == "max_tokens" and "text" in block]
+                    used, stop_reason = start.get("usage") or {}, ""
+                case StreamEvent(event={"type": "content_block_start", "content_block": block}):
+                    blocks.append(block)
+                case StreamEvent(event={"type": "content_block_delta", "delta": delta}):
+                    self.show(delta.get("text", ""))
+                    for key in delta.keys() & {"text", "thinking", "signature", "partial_json"}:
+                        blocks[-1][key] = blocks[-1].get(key, "") + delta[key]
+                case StreamEvent(event={"type": "message_delta", "delta": delta} as event):
+                    stop_reason = delta.get("stop_reason")
+                    self._count_tokens(used, event.get("usage") or {})
+                case StreamEvent(event={"type": "message_stop"}):
+                    if any(block["type"] == "tool_use" for block in blocks):
+                        break
                 case ResultMessage():
-                    return message
-        raise EOFError("it exited without a result")
+                    if message.is_error and (message.api_error_status or stop_reason not in _INCOMPLETE):
+                        raise self._explain(message)
+                    break
+        else:
+            raise EOFError("it exited without a result")
+        return ModelResponse([_decode(block) for block in blocks], finish_reason=_INCOMPLETE.get(stop_reason))
+
+    def _count_tokens(self, at_start: dict[str, Any], at_end: dict[str, Any]) -> None:
+        names = "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens"
+        new, written, cached, output = (at_end.get(name) or at_start.get(name) or 0 for name in names)
+        self.turn.usage.add(self._context.model.model, new + written + cached, output, cached=cached)
 
     async def _list_tools(self, _context: object, _params: object) -> types.ListToolsResult:
         meta = {"anthropic/maxResultSizeChars": 500_000}
         return types.ListToolsResult(
             tools=[
-                types.Tool(name=name, description=tool.description, input_schema=tool.schema, _meta=meta)
-                for name, tool in self.tools.items()
+                types.Tool(
+                    name=tool.name,
+                    description=tool.description,
+                    input_schema=tool.parameters_json_schema,
+                    _meta=meta,
+                )
+                for tool in self._context.tools
             ]
         )
 
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
-        result = await self.call_tool(call_id, params.name, params.arguments or {})
-        return types.CallToolResult(content=[types.TextContent(text=result.text)], is_error=result.failed)
+        result = await self._results[call_id].get()
+        content = types.TextContent(text=part_text(result))
+        return types.CallToolResult(content=[content], is_error=result.outcome != "success")
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
-        decision = "allow" if call["tool_name"] in self.tools else "deny"
+        decision = "allow" if any(tool.name == call["tool_name"] for tool in self._context.tools) else "deny"
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision}}
-
-    async def _after_tools(self, *_: object) -> Any:
-        return {"continue_": not self.should_stop}
 
     def _explain(self, result: ResultMessage) -> TurnError:
         detail = result.result or "; ".join(result.errors or ())
         status = result.api_error_status or 0
         too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
         reason = "MODEL_CONTEXT_EXCEEDED" if too_long else reason_for_status(status)
-        if not status and self._stop_reason in _INCOMPLETE:
-            return self.model_error(_INCOMPLETE[self._stop_reason], 0, "")
-        return self.model_error(reason, status, detail)
+        return self.error(self._context.model, reason, status, detail)
 
 
-class _TranscriptStore:
-    """Saves the transcript in the actor's data directory. Claude Code deletes its own copy after 30 days."""
+@dataclass(frozen=True, slots=True)
+class _Transcript:
+    """A session store that gives Claude Code the conversation, as the lines of its transcript file."""
 
-    def __init__(self, session: Session) -> None:
-        self._session = session
+    messages: Sequence[ModelMessage]
+    model: str
 
-    async def load(self, _key: object) -> list[Any]:
-        return self._session.history.entries
+    async def load(self, key: dict[str, str]) -> list[Any]:
+        common = {"sessionId": key["session_id"], "timestamp": datetime.now(UTC).isoformat()}
+        lines: list[dict[str, Any]] = []
+        for message in self.messages:
+            body: dict[str, Any] = {"role": "user", "content": [_encode(part) for part in message.parts]}
+            if isinstance(message, ModelResponse):
+                body |= {"role": "assistant", "id": f"msg_{len(lines)}", "model": self.model}
+            links = {"uuid": str(uuid4()), "parentUuid": lines[-1]["uuid"] if lines else None}
+            lines.append({**common, **links, "type": body["role"], "message": body})
+        return lines
 
-    async def append(self, _key: object, entries: list[Any]) -> None:
-        for entry in entries:
-            if entry.get("attachment", {}).get("type") == "hook_stopped_continuation":
-                entry["attachment"]["type"] = "hook_cancelled"  # a type that is not sent to the model
-                entry.pop("rendered", None)
-            if entry.get("isApiErrorMessage") or "error" in entry:  # a provider's error can quote the API key
-                entry.update(json.loads(redact(json.dumps(entry))))
-        self._session.history.entries += entries
-        self._session.save()
+    async def append(self, _key: object, _lines: object) -> None:
+        """Ignore new lines, because the runtime saves the conversation in its own format."""
 
 
-def _append_line(entries: list[dict[str, Any]], role: str, content: object) -> None:
-    """Add a message to a transcript. Claude Code follows `parentUuid` back from the newest line."""
-    parent = next((entry for entry in reversed(entries) if "uuid" in entry), {})
-    line_id = str(uuid4())
-    entries.append(
-        {
-            "type": role,
-            "uuid": line_id,
-            "parentUuid": parent.get("uuid"),
-            "sessionId": parent.get("sessionId", line_id),
-            "timestamp": datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z"),
-            "message": {"id": line_id, "role": role, "content": content},
+def _decode(block: dict[str, Any]) -> ModelResponsePart:
+    """Convert a streamed content block of Anthropic's Messages API."""
+    if block["type"] == "text":
+        return TextPart(block["text"])
+    if block["type"] == "tool_use":
+        return ToolCallPart(
+            block["name"], block.get("partial_json") or json.dumps(block.get("input", {})), block["id"]
+        )
+    return ThinkingPart("", provider_details=block)
+
+
+def _encode(part: object) -> object:
+    """Convert a part of a message to a content block of Anthropic's Messages API."""
+    if isinstance(part, ThinkingPart):
+        return part.provider_details
+    if isinstance(part, ToolCallPart):
+        return {
+            "type": "tool_use",
+            "id": part.tool_call_id,
+            "name": part.tool_name,
+            "input": read_arguments(part),
         }
+    text = {"type": "text", "text": part_text(part)}
+    if not isinstance(part, ToolReturnPart):
+        return text
+    # Claude Code writes results in these two forms. Reasoning stays valid only if they do not change.
+    content = (
+        {"content": [text]} if part.outcome == "success" else {"content": part.content, "is_error": True}
     )
-
-
-async def _interrupt(client: ClaudeSDKClient) -> None:
-    """Stop the turn, and wait for Claude Code to add the partial reply to the transcript."""
-    with contextlib.suppress(Exception):  # Claude Code may have exited already
-        async with asyncio.timeout(_STOP_SECONDS):
-            await client.interrupt()
-            async for _ in client.receive_response():
-                pass
+    return {"type": "tool_result", "tool_use_id": part.tool_call_id, **content}
 
 
 def _model_variables(model: ModelConfig) -> dict[str, str]:

@@ -9,20 +9,30 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from codex_cli_bin import bundled_codex_path
 from openai_codex.client import CodexClient, CodexConfig
 from pydantic import RootModel
+from pydantic_ai.messages import (
+    FinishReason,
+    ModelMessage,
+    ModelResponse,
+    ModelResponsePart,
+    TextPart,
+    ThinkingPart,
+    ToolCallPart,
+    ToolReturnPart,
+)
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
+from kagent_runtime.history import part_text
 from kagent_runtime.providers import api_key, reason_for_status
-from kagent_runtime.replay import PastTurn
-from kagent_runtime.sdk.session import INTERRUPTED, Session, ToolResult, cli_environment
-from kagent_runtime.tools import legal_name
+from kagent_runtime.requests import Context, Request
+from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
 
 _BATCH_SECONDS: Final = 5.0
 """How long a tool call waits for the rest of the model's response, which may never arrive."""
@@ -72,12 +82,14 @@ _SETTINGS: Final = {
 }
 """Entries of config.toml that disable Codex's built-in instructions, tools, sub-agents and telemetry."""
 
+_INCOMPLETE: Final[dict[str, FinishReason]] = {
+    "content_filter": "content_filter",
+    "max_output_tokens": "length",
+}
 _REASONS: Final = {
     "badRequest": "MODEL_REQUEST_REJECTED",
-    "content_filter": "MODEL_REPLY_FILTERED",
     "context_length_exceeded": "MODEL_CONTEXT_EXCEEDED",
     "contextWindowExceeded": "MODEL_CONTEXT_EXCEEDED",
-    "max_output_tokens": "MODEL_OUTPUT_LIMIT",
     "modelNotFound": "MODEL_REQUEST_REJECTED",
     "rateLimitExceeded": "MODEL_RATE_LIMITED",
     "unauthorized": "MODEL_AUTHENTICATION_FAILED",
@@ -126,193 +138,170 @@ class _Client(CodexClient):
 
 
 class CodexSession(Session):
-    """One run of Codex. Each entry of `history` is an input item in the format of OpenAI's Responses API."""
+    """Calls a model through Codex."""
 
     program = "Codex"
 
-    async def converse(self, prompt: str | None, home: Path) -> None:
-        """Run Codex until the model has answered or `should_stop` is true."""
-        client = _Client(_configure(self.config.model, home))
-        reader = _TurnReader(self, client)
+    async def converse(self, request: Request, home: Path) -> Exchange:
+        """Run Codex until the generator is closed."""
+        context = request.context
+        client = _Client(_configure(context.model, home))
         try:
             client.start()
             await asyncio.to_thread(client.initialize)
-            thread = {"threadId": await self._start_thread(client)}
-            if self.history.entries:
-                await client.call("thread/inject_items", {**thread, "items": self.history.entries})
-            message = [] if prompt is None else [{"type": "text", "text": prompt}]
-            output = self.config.output  # Codex always asks the provider to enforce a schema strictly
+            thread = {"threadId": await _start_thread(client, context)}
+            await client.call("thread/inject_items", {**thread, "items": list(_encode(request.messages))})
+            output = context.output  # Codex always asks the provider to enforce a schema strictly
             schema = output.json_schema if output and output.strict else None
-            await client.call("turn/start", {**thread, "input": message, "outputSchema": schema})
-            await reader.read()
+            await client.call("turn/start", {**thread, "input": [], "outputSchema": schema})
+            while (await client.receive())["method"] != "turn/started":
+                pass  # Codex first repeats the saved conversation
+            reader = _TurnReader(self, client, context.model)
+            while True:
+                results = yield await reader.read_response()
+                reader.results |= {result.tool_call_id: result for result in results}
         finally:
-            reader.close()
             await asyncio.shield(asyncio.to_thread(client.close))
 
-    def replace_result(self, call_id: str, result: ToolResult) -> None:
-        """Overwrite a `function_call_output` item."""
-        for item in reversed(self.history.entries):
-            if item["type"] == "function_call_output" and item["call_id"] == call_id:
-                item["output"] = result.text
-                return
 
-    def is_prompt(self, entry: Mapping[str, Any]) -> bool:
-        """Return whether an input item is a message from the user."""
-        return entry.get("role") == "user"
+async def _start_thread(client: _Client, context: Context) -> str:
+    params = {
+        "ephemeral": True,
+        "environments": [],  # no access to this machine's files or commands
+        "experimentalRawEvents": True,
+        "baseInstructions": system_prompt(context),
+        "dynamicTools": [
+            {
+                "type": "function",
+                "name": tool.name,
+                "description": tool.description,
+                "inputSchema": tool.parameters_json_schema,
+            }
+            for tool in context.tools
+        ],
+    }
+    return str((await client.call("thread/start", params))["thread"]["id"])
 
-    @staticmethod
-    def add_past_turn(past: PastTurn, entries: list[dict[str, Any]]) -> None:
-        """Append a turn as input items."""
-        prompt = [{"type": "input_text", "text": past.prompt}]
-        entries.append({"type": "message", "role": "user", "content": prompt})
-        for call in past.calls:
-            function = {"name": legal_name(call.name), "arguments": json.dumps(call.arguments)}
-            entries.append({"type": "function_call", "call_id": call.id, **function})
-            entries.append({"type": "function_call_output", "call_id": call.id, "output": call.result})
-        if past.reply:
-            reply = [{"type": "output_text", "text": past.reply}]
-            entries.append({"type": "message", "role": "assistant", "content": reply})
 
-    async def _start_thread(self, client: _Client) -> str:
-        params = {
-            "ephemeral": True,
-            "environments": [],  # no access to this machine's files or commands
-            "experimentalRawEvents": True,
-            "baseInstructions": self.config.instruction,
-            "dynamicTools": [
-                {
-                    "type": "function",
-                    "name": name,
-                    "description": tool.description,
-                    "inputSchema": tool.schema,
+def _encode(messages: Sequence[ModelMessage]) -> Iterator[dict[str, Any]]:
+    """Yield messages as input items of OpenAI's Responses API."""
+    for message in messages:
+        for part in message.parts:
+            details = getattr(part, "provider_details", None) or {}
+            if isinstance(part, ThinkingPart):
+                yield details
+            elif isinstance(part, ToolCallPart):
+                call = {
+                    "call_id": part.tool_call_id,
+                    "name": part.tool_name,
+                    "arguments": part.args_as_json_str(),
                 }
-                for name, tool in self.tools.items()
-            ],
-        }
-        return str((await client.call("thread/start", params))["thread"]["id"])
+                yield {**details, "type": "function_call", **call}
+            elif isinstance(part, ToolReturnPart):
+                yield {"type": "function_call_output", "call_id": part.tool_call_id, "output": part.content}
+            else:
+                role, kind = (
+                    ("assistant", "output_text") if isinstance(part, TextPart) else ("user", "input_text")
+                )
+                yield {
+                    **details,
+                    "type": "message",
+                    "role": role,
+                    "content": [{"type": kind, "text": part_text(part)}],
+                }
 
 
 class _TurnReader:
-    """Handles Codex's messages during one turn: records the conversation and answers tool calls.
+    """Handles Codex's messages during one turn.
 
-    Tool calls are collected until the model's response is complete and then run together, so that the user
-    is asked for all approvals at once.
+    Attributes:
+        results: The tool results that Codex has not asked for yet, by call ID. It asks for one at a time.
     """
 
-    def __init__(self, session: CodexSession, client: _Client) -> None:
-        self._session = session
-        self._client = client
-        self._entries = session.history.entries
-        self._streaming = False
-        self._partial_text = ""
-        self._calls: dict[str, dict[str, Any]] = {}  # made by the model but not started, by call ID
-        self._requests: list[dict[str, Any]] = []  # Codex's unanswered requests for tool results
-        self._results: dict[str, ToolResult] = {}
+    def __init__(self, session: CodexSession, client: _Client, model: ModelConfig) -> None:
+        self._session, self._client, self._model = session, client, model
+        self._parts: list[ModelResponsePart] = []
+        self._has_streamed = False
+        self._requests: dict[str, dict[str, Any]] = {}  # Codex's unanswered requests for results, by call ID
+        self.results: dict[str, ToolReturnPart] = {}
 
-    async def read(self) -> None:
-        while (await self._client.receive())["method"] != "turn/started":
-            pass  # Codex first repeats the saved conversation
-        while not self._session.should_stop:
+    async def read_response(self) -> ModelResponse:
+        """Return the next response, with all its calls, so that the user gets all approvals at once."""
+        self._parts = []
+        response = ModelResponse(self._parts)
+        while True:
+            for call_id in self._requests.keys() & self.results.keys():
+                result = self.results.pop(call_id)
+                content = [{"type": "inputText", "text": result.content}]
+                answer = {"contentItems": content, "success": result.outcome == "success"}
+                self._client.respond(self._requests.pop(call_id), result=answer)
             try:
                 async with asyncio.timeout(_BATCH_SECONDS if self._requests else None):
                     message = await self._client.receive()
             except TimeoutError:
-                await self._answer_requests()
-                continue
+                return response
+            self._handle(message)
+            if message["method"] == "rawResponse/completed" and response.tool_calls:
+                return response
             if message["method"] == "turn/completed":
                 if error := message["params"]["turn"].get("error"):
-                    raise self._explain(error)
-                return
-            self._handle(message)
-            if self._requests and not self._streaming:
-                await self._answer_requests()
-
-    def close(self) -> None:
-        """Record the text of an interrupted response, which the next message may refer to."""
-        while self._entries and self._entries[-1]["type"] == "reasoning":
-            self._entries.pop()  # OpenAI rejects reasoning without the item that it led to
-        if self._partial_text:
-            content = [{"type": "output_text", "text": self._partial_text}]
-            self._entries.append({"type": "message", "role": "assistant", "content": content})
+                    cause = error["message"].partition("Incomplete response returned, reason: ")[2]
+                    if cause not in _INCOMPLETE:
+                        raise self._explain(error)
+                    response.finish_reason = _INCOMPLETE[cause]
+                return response
 
     def _handle(self, message: dict[str, Any]) -> None:
         match message:
             case {"method": "item/agentMessage/delta", "params": {"delta": text}}:
-                self._start_response()
-                self._session.write(text)
-                self._partial_text += text
+                self._session.show(text)
+                self._has_streamed = True
             case {"method": "rawResponseItem/completed", "params": {"item": item}}:
                 self._record(item)
-            case {"method": "rawResponse/completed" | "error"}:
-                self._streaming, self._partial_text = False, ""
-            case {"method": "thread/tokenUsage/updated", "params": {"tokenUsage": {"last": used}}}:
-                self._session.usage.add(
-                    self._session.config.model.model,
+            case {"method": "error", "params": {"willRetry": True}}:
+                self._session.has_diverged |= bool(self._parts)  # Codex sends the finished items again.
+                self._parts.clear()
+                self._session.text, self._has_streamed = "", False
+            case {"method": "rawResponse/completed", "params": {"usage": dict(used)}}:
+                self._session.turn.usage.add(
+                    self._model.model,
                     used["inputTokens"],
                     used["outputTokens"],
                     reasoning=used["reasoningOutputTokens"],
                     cached=used["cachedInputTokens"],
                 )
-            case {"method": "item/tool/call"}:
-                self._requests.append(message)
+            case {"method": "item/tool/call", "params": {"callId": call_id}}:
+                self._requests[call_id] = message
             case {"id": _}:  # any other request, such as one for permission to run a command
                 self._client.respond(message, error={"code": -32601, "message": "not allowed"})
 
-    def _start_response(self) -> None:
-        if not self._streaming:
-            self._streaming = True
-            self._session.start_response()
-
     def _record(self, item: dict[str, Any]) -> None:
+        """Add an output item to the response. The fields that we do not read are kept for `_encode`."""
         item.pop("internal_chat_message_metadata_passthrough", None)
-        match item:
-            case {"type": "function_call", "call_id": call_id}:
-                self._start_response()
-                self._calls[call_id] = item
-            case {"type": "function_call_output", "call_id": call_id}:
-                if self._calls.pop(call_id, None) is None:
-                    return  # `_run` has recorded the result already
-            case {"role": "assistant", "content": content}:
-                self._start_response()
-                if not self._partial_text:  # some servers send a message without streaming it
-                    self._session.write("".join(part.get("text", "") for part in content))
-                self._partial_text = ""
-        self._entries.append(item)
-
-    async def _answer_requests(self) -> None:
-        calls, self._calls = self._calls, {}
-        self._entries += [
-            {"type": "function_call_output", "call_id": call_id, "output": INTERRUPTED.text}
-            for call_id in calls
-        ]
-        await asyncio.gather(*map(self._run, calls.values()))
-        while self._requests and not self._session.should_stop:
-            request = self._requests.pop()
-            result = self._results[request["params"]["callId"]]
-            content = [{"type": "inputText", "text": result.text}]
-            self._client.respond(request, result={"contentItems": content, "success": not result.failed})
-
-    async def _run(self, call: dict[str, Any]) -> None:
-        arguments = None
-        with contextlib.suppress(ValueError):
-            arguments = json.loads(call["arguments"])
-        result = await self._session.call_tool(call["call_id"], call["name"], arguments)
-        self._results[call["call_id"]] = result
-        self._session.replace_result(call["call_id"], result)
-        self._session.save()
+        if item["type"] == "reasoning":
+            self._parts.append(ThinkingPart("", provider_details=item))
+        elif item["type"] == "function_call":
+            call = item.pop("name"), item.pop("arguments"), item.pop("call_id")
+            self._parts.append(ToolCallPart(*call, provider_details=item))
+        elif item.get("role") == "assistant":
+            text = "".join(part.get("text", "") for part in item.pop("content"))
+            if not self._has_streamed:  # some servers send a message without streaming it
+                self._session.show(text)
+            self._has_streamed = False
+            self._parts.append(TextPart(text, provider_details=item))
 
     def _explain(self, error: dict[str, Any]) -> TurnError:
         kind, status, detail = error.get("codexErrorInfo"), 0, error["message"]
-        if reason := detail.partition("Incomplete response returned, reason: ")[2]:
-            kind, detail = reason, ""
-        elif isinstance(kind, dict):
+        if isinstance(kind, dict):
             status = next(iter(kind.values())).get("httpStatusCode") or 0
         elif detail.startswith("{"):  # Codex reports an HTTP 400 response as just its body
             status = 400
             with contextlib.suppress(ValueError, LookupError, TypeError):
                 body = json.loads(detail)["error"]
                 detail, kind = body["message"], body.get("code")
-        return self._session.model_error(_REASONS.get(str(kind)) or reason_for_status(status), status, detail)
+        return self._session.error(
+            self._model, _REASONS.get(str(kind)) or reason_for_status(status), status, detail
+        )
 
 
 def _configure(model: ModelConfig, home: Path) -> CodexConfig:

@@ -12,6 +12,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
+import click
+
 from kagent_apply.errors import ConfigError
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_choices, suggest
@@ -95,9 +97,9 @@ def list_tools(
     """
     from kagent_apply.loop import run_on_loop
     from kagent_apply.model.instance import Credential
-    from kagent_render.manifests.toolpins import PinnedTool
+    from kagent_render.manifests.toolpins import PinnedTool, ToolPin, parse_pin
     from kagent_runtime.config import ServerParams
-    from kagent_runtime.mcp import list_definitions
+    from kagent_runtime.mcp import describe_invalid, list_definitions
     from kagent_runtime.tools import ToolError
 
     if not (replacement or server.url):
@@ -119,14 +121,26 @@ def list_tools(
     if replacement:
         params, sse = replacement.replace(params, sse=sse)
     try:
-        found = run_on_loop(list_definitions(server.name, params, sse=sse))
+        found, invalid = run_on_loop(list_definitions(server.name, params, sse=sse))
     except ToolError as error:
         advice = None if replacement else suggest_replacement(server)
         reason = redact_secrets(error.message, [*headers.values(), *hidden])
         raise ConfigError(
             printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the MCP server and its URL"
         ) from None
-    return {tool["name"]: PinnedTool(redact_secrets(tool, hidden) | {"name": tool["name"]}) for tool in found}
+    tools: dict[str, PinnedTool] = {}
+    for definition in found:
+        # A tool that a pin cannot hold, such as one without a name, must not affect the others.
+        alone = ToolPin(server.namespace, server.name, {definition["name"]: PinnedTool(definition)})
+        if isinstance(
+            parse_pin(server.namespace, server.name, alone.to_yaml().encode(errors="replace")), ToolPin
+        ):
+            tools.update(alone.tools)
+        else:
+            invalid.append(definition["name"])
+    for name in invalid:
+        click.echo(printable(f"warning: {describe_invalid(str(server), name)}"), err=True)
+    return tools
 
 
 def describe_binding(

@@ -40,7 +40,7 @@ def _answer(request: ModelRequest) -> Reply:
         return ",".join(request.texts("user"))
     if request.prompt.startswith("kill "):
         _kill_actor(Path(request.prompt.removeprefix("kill ")))
-    return _BAD_REPLIES.get(request.prompt, "ok")
+    return _BAD_REPLIES.get(request.prompt.splitlines()[-1], "ok")  # A summary may come first.
 
 
 def _kill_actor(state: Path) -> None:

@@ -97,6 +97,26 @@ def script(request: ModelRequest) -> Reply:
 
 
 @pytest.mark.process
+@pytest.mark.parametrize(
+    ("engine", "provider"),
+    [("claude", "Anthropic"), ("codex", "OpenAI\n  openAI: {apiFormat: responses}")],
+    ids=["claude", "codex"],
+)
+def test_cases_run_on_the_other_engines(project: Path, engine: str, provider: str) -> None:
+    edit(project / "agents/python-runtime.yaml", "kagent: {}", f"{engine}: {{}}")
+    edit(project / AGENT, "provider: OpenAI", f"provider: {provider}")
+    write_cases(
+        project,
+        case("logs", {"Matches": "crashed"}, tools={"pods_log": [{"result": "crashed"}]}),
+        case("delete", {"NotCalled": "pods_delete"}, approvals={"pods_delete": "approve"}),
+    )
+    with scripted_model(script) as model:
+        done = call("test", "--base-url", model.origin if engine == "claude" else model.url)
+    assert (done.status, "1 passed, 1 failed" in done.out) == (1, True), done.out + done.err
+    assert all(engine in request.headers["user-agent"] for request in model.requests)
+
+
+@pytest.mark.process
 def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None:
     logs = [
         {"when": {"name": "a"}, "result": "one"},

@@ -22,6 +22,7 @@ from kagent_runtime.protocol import DRIFT_KEY, TRANSCRIPT_EXTENSION
 from tests.apply.backends.local.processes import is_alive, until
 from tests.apply.cli.calling import call
 from tests.apply.cli.stdio_server import COMMAND
+from tests.apply.runtime.strict import session_server
 from tests.cli.team import edit
 from tests.cli.test_tool_pins import PIN, create_project, review
 from tests.docs.console import matches_output, run_command
@@ -102,6 +103,14 @@ def test_upgrade_of_a_real_server_is_reviewed_and_held_back(project: Path) -> No
         "RemoteMCPServer cluster: resources_scale",
         "destructive, no approval",
     )
+
+
+def test_pin_leaves_out_only_invalid_tools(project: Path) -> None:
+    with session_server() as server:
+        server.tools = {"ping": {"inputSchema": {}}, "broken": {"inputSchema": "text"}, "": {}}
+        done = call("tools", "pin", "--mcp", f"cluster={server.url}")
+    assert (done.status, re.findall("tool `(.*?)`.* left out", done.err)) == (0, ["broken", ""])
+    assert [tool["name"] for tool in yaml.safe_load((project / PIN).read_text())["spec"]["tools"]] == ["ping"]
 
 
 def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,9 +25,9 @@ from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.schema import INSTANCE
 from kagent_apply.store.sql import open_store
 from kagent_runtime import process
+from kagent_runtime.agent import AgentEngine
 from kagent_runtime.config import AgentConfig, ModelConfig
 from kagent_runtime.engine import Turn
-from kagent_runtime.python.agent import PythonEngine
 from tests.apply.e2e import fork_server_program
 
 
@@ -38,7 +38,7 @@ def warm_runtime() -> None:
         config = AgentConfig(
             name="warm", model=ModelConfig(type="openai", model="scripted", base_url=model.url)
         )
-        asyncio.run(PythonEngine(config).run(Turn("hello", Path(directory), lambda _: None, lambda _: None)))
+        asyncio.run(AgentEngine(config).run(Turn("hello", Path(directory), lambda _: None, lambda _: None)))
 
 
 def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:

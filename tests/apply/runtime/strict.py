@@ -1,4 +1,4 @@
-"""A model provider that enforces the request rules of four APIs, and an MCP server that has sessions.
+"""A model provider that enforces the request rules of seven APIs, and an MCP server that has sessions.
 
 The rules are those that the providers document or name in their errors. No hosted model has confirmed them.
 """
@@ -6,25 +6,34 @@ The rules are those that the providers document or name in their errors. No host
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import re
+import struct
 import uuid
+import zlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from jsonschema import Draft202012Validator, SchemaError
+
 from kagent_apply.cli.conformance import model as scripted
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw
+from kagent_runtime.recovery import PROBE
 from tests.apply.runtime.actors import Caller, running
 from tests.servers import Request, serving
 
-APIS = ("chat", "responses", "anthropic", "gemini")
+APIS = ("chat", "responses", "anthropic", "gemini", "bedrock", "azure", "mistral")
+CLIS = {"claude": "anthropic", "codex": "responses"}
+"""The other engines, with the API of each. `World.run` accepts them in place of an API."""
 _TOO_LARGE = {
     "chat": "request (2100 tokens) exceeds the available context size (2048 tokens), try increasing it",
     "responses": "Your input exceeds the context window of this model.",
     "anthropic": "prompt is too long: 2100 tokens > 2048 maximum",
     "gemini": "The input token count (2100) exceeds the maximum number of tokens allowed (2048).",
+    "bedrock": "Input is too long for requested model.",
 }
 _STREAM_ERRORS = {
     "chat": 'data: {"error": {"message": "Overloaded", "type": "server_error"}}',
@@ -33,8 +42,8 @@ _STREAM_ERRORS = {
     "gemini": 'data: {"error": {"code": 503, "message": "Overloaded", "status": "UNAVAILABLE"}}',
 }
 _ENDINGS = {
-    "length": ("length", "max_output_tokens", "max_tokens", "MAX_TOKENS"),
-    "filter": ("content_filter", "content_filter", "refusal", "SAFETY"),
+    "length": ("length", "max_output_tokens", "max_tokens", "MAX_TOKENS", "max_tokens"),
+    "filter": ("content_filter", "content_filter", "refusal", "SAFETY", "content_filtered"),
 }
 
 
@@ -56,9 +65,15 @@ class Prompt:
     Attributes:
         parts: Each `user`, `assistant`, `call` and `result` in order, as (kind, text, call ID).
         tools: The description and input schema of each tool, by name.
+        tasks: The `task` argument of each call, by call ID.
+        thoughts: How many blocks of sealed reasoning the request has.
     """
 
     body: dict[str, Any]
+    endpoint: str
+    system: str = ""
+    thoughts: int = 0
+    tasks: dict[str, str] = field(default_factory=dict)
     parts: list[tuple[str, str, str]] = field(default_factory=list)
     tools: dict[str, tuple[str, dict[str, Any]]] = field(default_factory=dict)
 
@@ -80,48 +95,87 @@ class Prompt:
     def is_summary(self) -> bool:
         return self.text.startswith("Summarize")
 
+    @property
+    def is_probe(self) -> bool:
+        """Whether this is one of the runtime's experiments: a trivial conversation, or a masked one."""
+        first = self.texts("user")[0].rpartition(">")[2]
+        return self.text == PROBE or set(re.findall("[a-z]", first)) == {"x"}
 
-def _parse(api: str, body: dict[str, Any]) -> Prompt:
-    prompt, tools = Prompt(body), body.get("tools") or []
+    @property
+    def seal(self) -> str:
+        """The signature of reasoning that follows the parts so far, at this endpoint."""
+        context = [self.endpoint, self.body.get("model"), self.system, self.tools, self.parts]
+        return hashlib.sha256(json.dumps(context).encode()).hexdigest()
+
+
+def _parse(api: str, path: str, body: dict[str, Any]) -> Prompt:
+    system = body.get("system") or body.get("instructions") or body.get("systemInstruction")
+    prompt, tools = (
+        Prompt(body, path, json.dumps(system)),
+        body.get("toolConfig", {}).get("tools") or body.get("tools") or [],
+    )
     for tool in tools[0]["functionDeclarations"] if api == "gemini" and tools else tools:
-        function = tool.get("function", tool)
+        function = tool.get("function") or tool.get("toolSpec") or tool
+        assert api != "bedrock" or function.get("description", "none").strip(), "blank description"
         assert function["name"] not in prompt.tools, "tool names must be unique"
         assert not function.get("strict"), "strict mode does not support these schemas"
-        [schema] = (value for key, value in function.items() if re.match("parameters|input_schema", key))
-        prompt.tools[function["name"]] = function.get("description", ""), schema
+        [schema] = (value for key, value in function.items() if re.match("parameters|input_?[sS]chema", key))
+        prompt.tools[function["name"]] = function.get("description", ""), schema.get("json", schema)
     for index, message in enumerate(body.get("messages") or body.get("input") or body["contents"]):
         if message.get("role") in ("system", "developer"):
             assert index == 0, "a system message must come first"
             continue
         content = message.get("content") or message.get("parts") or []
         blocks = [{"text": content}] if isinstance(content, str) else content
-        if (message.get("role") in (None, "tool") and "content" not in message) or "tool_call_id" in message:
+        if message.get("role") in (None, "tool"):
             blocks = [message]
         blocks = [*blocks, *message.get("tool_calls", ())]
         assert blocks, "a message must not be empty"
-        prompt.parts += [_parse_block(message.get("role", ""), block) for block in blocks]
+        for block in blocks:
+            _read_block(prompt, message.get("role", ""), block)
     return prompt
 
 
-def _parse_block(role: str, block: dict[str, Any]) -> tuple[str, str, str]:
+def _read_block(prompt: Prompt, role: str, block: dict[str, Any]) -> None:
+    match block:
+        case (
+            {"signature": seal}
+            | {"encrypted_content": seal}
+            | {"reasoningContent": {"reasoningText": {"signature": seal}}}
+        ):
+            assert seal == prompt.seal, "reasoning from another prefix or endpoint"
+            prompt.thoughts += 1
+        case {"text": str(text)} if text.startswith("<system-reminder>"):
+            pass  # Claude Code's own note
+        case _:
+            prompt.parts.append(_parse_block(prompt, role, block))
+
+
+def _parse_block(prompt: Prompt, role: str, block: dict[str, Any]) -> tuple[str, str, str]:
     match block:
         case (
             {"id": call_id, "function": {"name": name, "arguments": arguments}}
             | {"call_id": call_id, "name": name, "arguments": arguments}
             | {"id": call_id, "name": name, "input": arguments}
             | {"functionCall": {"id": call_id, "name": name, "args": arguments}}
+            | {"toolUse": {"toolUseId": call_id, "name": name, "input": arguments}}
         ):
             assert re.fullmatch(r"[A-Za-z_][\w-]{0,63}", name, re.ASCII), "invalid name in a call"
-            assert re.fullmatch(r"[\w-]{1,64}", call_id), "invalid call ID"
+            pattern = "[A-Za-z0-9]{9}" if "mistral" in prompt.endpoint else r"[\w-]{1,64}"
+            assert re.fullmatch(pattern, call_id), "invalid call ID"
             arguments = json.loads(arguments) if isinstance(arguments, str) else arguments
             assert isinstance(arguments, dict), "arguments must be an object"
+            prompt.tasks[call_id] = arguments.get("task", "")
             return "call", name, call_id
         case (
             {"tool_call_id": call_id, "content": result}
             | {"call_id": call_id, "output": result}
             | {"tool_use_id": call_id, "content": result}
             | {"functionResponse": {"id": call_id, "response": result}}
+            | {"toolResult": {"toolUseId": call_id, "content": result}}
         ):
+            result = "".join(part["text"] for part in result) if isinstance(result, list) else result
+            assert str(result).strip(), "a result must not be blank"
             return "result", result if isinstance(result, str) else json.dumps(result), call_id
     assert block["text"].strip(), "text must not be blank"
     return "user" if role == "user" else "assistant", block["text"], ""
@@ -134,18 +188,25 @@ def _check(api: str, prompt: Prompt) -> None:
         assert not schema.keys() & {"anyOf", "oneOf", "allOf", "not", "enum"}, "invalid top-level keyword"
         arrays = (it for it in schema["properties"].values() if it.get("type") == "array")
         assert all("items" in it for it in arrays), "an array needs `items`"
+        if api in ("anthropic", "bedrock"):
+            Draft202012Validator.check_schema(schema)
+            assert all(re.fullmatch(r"[\w.-]{1,64}", key, re.ASCII) for key in schema["properties"]), (
+                "invalid argument name"
+            )
+    assert list(prompt.tools) == sorted(prompt.tools), "tools must have a stable order, for the prompt cache"
+    assert prompt.tools or not prompt.tasks, "a history with calls needs a tool definition"
     kinds = "".join(kind[0] for kind, _, _ in prompt.parts)
     # Chat templates, such as Mistral's on vLLM, require a reply before each later user message.
     turns = "(u(a*c[ac]*r+)*a+)*u(a*c[ac]*r+)*" if api == "chat" else "u.*(?<=[ur])"
     assert re.fullmatch(turns, kinds), f"invalid order of messages: {kinds}"
-    seen, waiting = set(), set[str]()
+    seen, waiting = set(), list[str]()
     for kind, _, call_id in prompt.parts:
         if kind == "call":
             assert call_id not in seen, "call IDs must be unique"
             seen.add(call_id)
-            waiting.add(call_id)
+            waiting.append(call_id)
         elif kind == "result":
-            assert call_id in waiting, "a result must follow its call"
+            assert [call_id] == waiting[:1], "results must be in the order of their calls"
             waiting.remove(call_id)
         assert not (waiting and kind == "user"), "each call needs a result"
     assert not waiting, "each call needs a result"
@@ -166,13 +227,77 @@ def _gemini_events(items: Sequence[str | Call]) -> Iterator[str]:
     yield chunk([{"text": ""}], finishReason="STOP")
 
 
-def encode_answer(api: str, answer: Answer) -> Raw:
+def _aws_stream(events: list[tuple[str, dict[str, Any]]]) -> Raw:
+    stream = b""
+    for kind, event in events:
+        fields = {b":event-type": kind.encode(), b":message-type": b"event"}
+        headers = b"".join(
+            bytes([len(name)]) + name + struct.pack(">BH", 7, len(value)) + value
+            for name, value in fields.items()
+        )
+        body = headers + json.dumps(event).encode()
+        prelude = struct.pack(">II", len(body) + 16, len(headers))
+        frame = prelude + zlib.crc32(prelude).to_bytes(4) + body
+        stream += frame + zlib.crc32(frame).to_bytes(4)
+    return Raw(200, stream, "application/vnd.amazon.eventstream")
+
+
+def _bedrock_events(answer: Ends, seal: str) -> Iterator[tuple[str, dict[str, Any]]]:
+    yield "messageStart", {"role": "assistant"}
+    for delta in ({"text": "Hm."}, {"signature": seal}) if seal else ():
+        yield "contentBlockDelta", {"contentBlockIndex": 0, "delta": {"reasoningContent": delta}}
+    for index, item in enumerate(answer.items, 1):
+        place = {"contentBlockIndex": index}
+        if isinstance(item, Call):
+            yield (
+                "contentBlockStart",
+                {**place, "start": {"toolUse": {"toolUseId": uuid.uuid4().hex, "name": item.name}}},
+            )
+            yield "contentBlockDelta", {**place, "delta": {"toolUse": {"input": json.dumps(item.arguments)}}}
+        else:
+            yield "contentBlockDelta", {**place, "delta": {"text": item}}
+        yield "contentBlockStop", place
+    if answer.how not in ("error", "disconnect"):
+        yield "messageStop", {"stopReason": _ENDINGS[answer.how][-1] if answer.how else "end_turn"}
+
+
+def _add_reasoning(api: str, events: list[str], seal: str) -> list[str]:
+    """Start a response of the Responses or Messages API with sealed reasoning."""
+    event = scripted._event
+    if api == "responses":
+        item = {"type": "reasoning", "id": f"rs_{seal[:20]}", "summary": [], "encrypted_content": seal}
+        thought = [
+            event(f"response.output_item.{step}", output_index=0, item=item) for step in ("added", "done")
+        ]
+    else:
+        thought = [
+            event(
+                "content_block_start",
+                index=0,
+                content_block={"type": "thinking", "thinking": "", "signature": ""},
+            ),
+            event("content_block_delta", index=0, delta={"type": "thinking_delta", "thinking": "Hm."}),
+            event("content_block_delta", index=0, delta={"type": "signature_delta", "signature": seal}),
+            event("content_block_stop", index=0),
+        ]
+    later = [
+        re.sub(r'("(?:output_)?index": )(\d+)', lambda found: f"{found[1]}{int(found[2]) + 1}", text)
+        for text in events[1:]
+    ]
+    return [events[0], *thought, *later]
+
+
+def encode_answer(api: str, answer: Answer, seal: str = "") -> Raw:
     if isinstance(answer, Raw):
         return answer
     if not isinstance(answer, Ends):
         answer = Ends("", [answer] if isinstance(answer, str | Call) else answer)
+    if api == "bedrock":
+        return _aws_stream(list(_bedrock_events(answer, seal)))
     encode = _gemini_events if api == "gemini" else getattr(scripted, f"_{api}_events")
     events = list(encode(answer.items))
+    if seal and answer.items and api in ("responses", "anthropic"):
+        events = _add_reasoning(api, events, seal)
     if answer.how in _ENDINGS:
         reason = _ENDINGS[answer.how][APIS.index(api)]
         details = f'"status": "incomplete", "incomplete_details": {{"reason": "{reason}"}}'
@@ -186,7 +311,10 @@ def encode_answer(api: str, answer: Answer) -> Raw:
 
 
 def error(status: int, message: str = "No luck.") -> Raw:
-    return Raw(status, json.dumps({"error": {"code": status, "type": "error", "message": message}}))
+    return Raw(
+        status,
+        json.dumps({"error": {"code": status, "type": "error", "message": message}, "message": message}),
+    )
 
 
 def obey(prompt: Prompt) -> Answer:
@@ -198,27 +326,51 @@ def obey(prompt: Prompt) -> Answer:
 
 
 class Provider:
-    """Answers with `script`, unless a request breaks a rule or has more than `window` characters."""
+    """Answers with `script`, unless a request breaks a rule or has more than `window` characters.
+
+    Attributes:
+        overflow: The response to a request that is too large, in place of the provider's own.
+        overflows: How many requests were too large.
+    """
 
     def __init__(self) -> None:
+        self.overflow: Raw | None = None
+        self.overflows = 0
         self.script: Callable[[Prompt], Answer] = obey
         self.window = 1 << 30
         self.prompts: list[Prompt] = []
         self.violations: list[str] = []
 
     def __call__(self, request: ModelRequest) -> Raw:
-        endings = {"completions": "chat", "responses": "responses", "messages": "anthropic"}
+        endings = {
+            "completions": "chat",
+            "responses": "responses",
+            "messages": "anthropic",
+            "converse-stream": "bedrock",
+        }
         api = endings.get(request.path.partition("?")[0].rpartition("/")[2], "gemini")
         try:
-            prompt = _parse(api, request.body)
+            prompt = _parse(api, request.path, request.body)
             _check(api, prompt)
-        except (AssertionError, LookupError, ValueError) as violation:
+        except (AssertionError, LookupError, ValueError, SchemaError) as violation:
             self.violations.append(f"{violation!r} in {json.dumps(request.body)[:3000]}")
             return error(400, "Invalid request.")
+        if (
+            "/deployments/" in request.path
+            and prompt.tools
+            and request.body.get("reasoning_effort") != "none"
+        ):
+            return error(400, "Function tools with reasoning_effort are not supported for this model.")
         if len(json.dumps(request.body)) > self.window:
-            return error(400, _TOO_LARGE[api])
+            self.overflows += 1
+            return self.overflow or error(400, _TOO_LARGE[api])
         self.prompts.append(prompt)
-        return encode_answer(api, self.script(prompt))
+        reply = encode_answer(api, self.script(prompt), prompt.seal)
+        if "mistral" in request.path:
+            return Raw(
+                reply.status, re.sub(r"call_(\w{9})\w{23}", r"\1", str(reply.body)), reply.content_type
+            )
+        return reply
 
 
 @dataclass
@@ -237,6 +389,7 @@ class SessionServer:
     sessions: set[str] = field(default_factory=set)
     calls: list[tuple[str, str, str]] = field(default_factory=list)
     is_down: bool = False
+    cursor: str = ""
 
     @property
     def tasks(self) -> list[str]:
@@ -264,6 +417,7 @@ class SessionServer:
         else:
             default = {"inputSchema": {"type": "object"}}
             result = {"tools": [{"name": name, **default, **tool} for name, tool in self.tools.items()]}
+            result["nextCursor"] = self.cursor
         body = json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}).encode()
         return request.reply(body, Content_Type="application/json", Mcp_Session_Id=session)
 
@@ -289,12 +443,22 @@ class World:
         return self.provider.prompts[-1]
 
     def model(self, api: str = "chat", name: str = "test") -> dict[str, str]:
+        # pydantic-ai sends reasoning back only to models that it knows.
+        known = {"bedrock": f"us.anthropic.claude-sonnet-5-5-{name}", "azure": "gpt-6.1-terra"}
         return {
             "chat": {"type": "openai", "base_url": f"{self.origin}/v1"},
             "responses": {"type": "openai", "base_url": f"{self.origin}/v1", "api_format": "responses"},
             "anthropic": {"type": "anthropic", "base_url": self.origin},
             "gemini": {"type": "gemini"},
-        }[api] | {"model": name}
+            "bedrock": {"type": "bedrock", "region": "us-east-1"},
+            "azure": {
+                "type": "azure_openai",
+                "endpoint": self.origin,
+                "api_version": "2024-10-21",
+                "deployment": name,
+            },
+            "mistral": {"type": "mistral", "base_url": f"{self.origin}/mistral"},
+        }[CLIS.get(api, api)] | {"model": known.get(api, name)}
 
     def run(
         self, data: Path, api: str = "chat", **settings: Any
@@ -304,8 +468,12 @@ class World:
         tools = [everything, {**everything, "tools": ["delete"], "require_approval": True}]
         agent = {"model": self.model(api), "instruction": "Help.", "http_tools": tools}
         config = {**agent, "name": "main", "sub_agents": [{**agent, "name": "helper"}], **settings}
-        gemini = {"GOOGLE_GEMINI_BASE_URL": self.origin, "GOOGLE_API_KEY": "none"}
-        return running({"KAGENT_CONFIG_JSON": json.dumps(config), **gemini}, data)
+        config["engine"] = api if api in CLIS else "python"
+        urls = dict.fromkeys(["GOOGLE_GEMINI_BASE_URL", "AWS_ENDPOINT_URL"], self.origin)
+        keys = dict.fromkeys(
+            ["GOOGLE_API_KEY", "AZURE_OPENAI_API_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], "none"
+        )
+        return running({"KAGENT_CONFIG_JSON": json.dumps(config), **urls, **keys}, data)
 
 
 @contextlib.contextmanager

@@ -44,7 +44,7 @@ def world() -> Iterator[World]:
 def answering(*answers: Answer) -> Any:
     """Return a script that gives these answers in order, and then obeys."""
     remaining = iter(answers)
-    return lambda prompt: next(remaining, None) or obey(prompt)
+    return lambda prompt: "OK" if prompt.is_probe else next(remaining, None) or obey(prompt)
 
 
 def chunks(*deltas: dict[str, Any], finish: str | None = "stop", done: bool = True) -> Raw:
@@ -68,13 +68,11 @@ def test_conversation_outgrows_the_context_window(world: World, tmp_path: Path, 
     assert "The user is Ada." in world.last.texts("user")[0]
 
 
-def test_overflow_in_unknown_words_costs_one_turn_even_without_a_summary(
-    world: World, tmp_path: Path
-) -> None:
+def test_overflow_in_unknown_words_costs_no_turn_even_without_a_summary(world: World, tmp_path: Path) -> None:
     world.provider.script = lambda it: error(400) if it.is_summary or len(it.parts) > 6 else "Fine. " * 100
     with world.run(tmp_path) as actor:
-        assert [bool(actor.ask().failure.reason) for _ in range(5)] == [False] * 3 + [True, False]
-    assert "were removed" in world.last.texts("user")[0]
+        assert [bool(actor.ask().failure.reason) for _ in range(5)] == [False] * 5
+    assert any("were removed" in prompt.texts("user")[0] for prompt in world.provider.prompts)
 
 
 @pytest.mark.parametrize("prompt", ["read:logs", "helper:read:logs"])
@@ -139,10 +137,13 @@ def test_one_retry_policy_and_a_silent_end(world: World, tmp_path: Path, api: st
     )
     with world.run(tmp_path, api) as actor:
         assert actor.reply() == "Restarting."
-        assert (len(world.provider.prompts), world.server.tasks) == (6, ["a"])
+        assert (sum(not prompt.is_probe for prompt in world.provider.prompts), world.server.tasks) == (
+            6,
+            ["a"],
+        )
         world.provider.script = lambda _: error(503)
         assert actor.ask().failure.reason == "MODEL_UNAVAILABLE"
-    assert len(world.provider.prompts) == 6 + 4
+    assert [prompt.is_probe for prompt in world.provider.prompts[-11:]] == [False] * (6 + 4) + [True]
 
 
 @pytest.mark.parametrize(
@@ -214,7 +215,7 @@ def test_failed_calls_are_results(world: World, tmp_path: Path) -> None:
     schema = {"type": "object", "properties": {"owner": {"type": "string"}}}
     world.server.run, world.server.tools["read"] = run, {"outputSchema": schema}
     with world.run(tmp_path / "a") as actor:
-        for task, text in {"bomb": "16 MiB", "null": "invalid", "http": "HTTP 500"}.items():
+        for task, text in {"bomb": "16 MiB", "null": '{"owner": null}', "http": "HTTP 500"}.items():
             assert text in actor.reply(f"read:{task}")
         assert "no tool named" in actor.reply("in.vented:a")
     with world.run(

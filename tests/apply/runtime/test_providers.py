@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 import ssl
-import struct
 import threading
-import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -20,6 +18,7 @@ from kagent_apply.cli.conformance.model import Raw, Reply, ScriptedModel
 from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.manifests.providers import PROVIDERS
 from tests.apply.runtime.actors import running
+from tests.apply.runtime.strict import encode_answer
 from tests.runtimes.environments import UNKNOWN as KEY
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.loopback import tunnel_proxy
@@ -32,21 +31,6 @@ def sse(*events: dict[str, Any]) -> Raw:
         for event in events
     )
     return Raw(200, "".join(lines), "text/event-stream")
-
-
-def aws_events(**events: dict[str, Any]) -> Raw:
-    stream = b""
-    for kind, event in events.items():
-        fields = {b":event-type": kind.encode(), b":message-type": b"event"}
-        headers = b"".join(
-            bytes([len(name)]) + name + struct.pack(">BH", 7, len(value)) + value
-            for name, value in fields.items()
-        )
-        body = headers + json.dumps(event).encode()
-        prelude = struct.pack(">II", len(body) + 16, len(headers))
-        frame = prelude + zlib.crc32(prelude).to_bytes(4) + body
-        stream += frame + zlib.crc32(frame).to_bytes(4)
-    return Raw(200, stream, "application/vnd.amazon.eventstream")
 
 
 _USAGE = {"input_tokens": 1, "output_tokens": 1}
@@ -66,11 +50,7 @@ ANTHROPIC = sse(
 GEMINI = sse(
     {"candidates": [{"content": {"role": "model", "parts": [{"text": "Hi"}]}, "finishReason": "STOP"}]}
 )
-BEDROCK = aws_events(
-    messageStart={"role": "assistant"},
-    contentBlockDelta={"contentBlockIndex": 0, "delta": {"text": "Hi"}},
-    messageStop={"stopReason": "end_turn"},
-)
+BEDROCK = encode_answer("bedrock", "Hi")
 
 
 @dataclass

@@ -302,15 +302,15 @@ def test_model_error_fails_only_that_task(
     project: Project, tmp_path: Path, snapshot: SnapshotAssertion, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api = "anthropic" if project.engine == "claude" else "responses"
-    replies: dict[str, Reply] = {"loop": Call("search"), "Hello": "Hi"}
+    replies: dict[str, Reply] = {"loop": Call("search"), "Hello": "Hi", "empty": []}
+    error = json.dumps({"error": {"type": "error", "message": f"no luck with {KEY}"}})
+    replies |= {str(status): Raw(status, error) for status in (400, 401, 429)}
     replies |= {how: encode_answer(api, Ends(how, ["Part"])) for how in ("length", "filter")}
 
     def script(request: ModelRequest) -> Reply:
         # Claude Code adds messages of its own, to make the model continue.
-        if not request.prompt.isdecimal():
-            return next((replies[it] for it in reversed(request.texts("user")) if it in replies), [])
-        error = {"type": "error", "message": f"no luck with {KEY}"}
-        return Raw(int(request.prompt), json.dumps({"error": error})) if request.results else Call("search")
+        prompts = (word for word in reversed(" ".join(request.texts("user")).split()) if word in replies)
+        return replies[next(prompts, "400")]
 
     monkeypatch.setitem(claude._SETTINGS, "CLAUDE_CODE_MAX_RETRIES", "0")
     monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 4)
@@ -321,19 +321,9 @@ def test_model_error_fails_only_that_task(
         assert actor.reply() == "Hi"
     port = str(project.model.server_port)
     assert [f"{it.reason}: {it.message}".replace(port, "PORT") for it in failures] == snapshot
-    assert ["rejected" in text for text in project.last.texts("tool")[:3]] == [True, False, False]
-    assert len(project.tools.calls) == 3 + 4
+    assert len(project.tools.calls) == 4
     saved = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
     assert not [secret for secret in (KEY, "key-of-the-server", TOKEN) if secret.encode() in saved]
-
-
-def test_full_context_window_loses_only_old_turns(project: Project, tmp_path: Path) -> None:
-    error = {"code": "context_length_exceeded", "message": "prompt is too long: 9 tokens > 8 maximum"}
-    too_long = Raw(400, json.dumps({"error": {"type": "invalid_request_error", **error}}))
-    with project.run(tmp_path, lambda it: too_long if len("".join(it.texts("user"))) > 10 else "Hi") as actor:
-        assert actor.ask("far too long").failure.reason == "MODEL_CONTEXT_EXCEEDED"
-        assert [len(actor.ask(text).notices) for text in ("one", "two", "three")] == [0, 0, 1]
-    assert project.last.texts("user", "assistant") == ["two", "Hi", "three"]
 
 
 def test_answer_is_corrected_until_it_matches_the_schema(project: Project, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""An agent's saved conversation, and the model requests that are derived from it.
+"""An agent's saved conversation, in one format for all engines.
 
 Only the model reads this copy of the conversation. Users see the task logs, which are never shortened.
 """
@@ -6,6 +6,7 @@ Only the model reads this copy of the conversation. Users see the task logs, whi
 from __future__ import annotations
 
 import json
+import re
 import secrets
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
@@ -23,36 +24,39 @@ from pydantic_ai.messages import (
     ToolCallPart,
     ToolReturnPart,
     UserPromptPart,
-    repair_messages,
 )
 
 from kagent_runtime.engine import TurnError, write_durably
 from kagent_runtime.replay import PastTurn
 from kagent_runtime.tools import legal_name, shorten
 
-_NO_REPLY: Final = "(This turn ended without a reply.)"
-_SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
 _PARTIAL_REPLY: Final = ".reply"
 
 Outcome = Literal["success", "failed", "denied"]
+Turns = Literal["none", "earlier", "all"]
 
 
 class History(BaseModel):
     """The messages that one agent has exchanged with its model. Each message is treated as immutable.
 
     Attributes:
+        messages: The `metadata` of a response has the `origin` and `prefix` of the request that it answered
+            (see `requests.py`), and `plain` if it must be sent as text.
         summary: The text that replaces the messages that no longer fit the model's context window.
         paused: The IDs of the tool calls that wait for an approval and have not started.
-        rejected: Whether the provider rejected the latest request.
     """
 
     messages: list[ModelMessage] = []
     summary: str = ""
     paused: list[str] = []
-    rejected: bool = False
     _encoded: dict[int, tuple[ModelMessage, bytes]] = {}
     """Each message's JSON, cached by `id()` so that saving does not encode the whole conversation again."""
+
+    @classmethod
+    def of(cls, prompt: str) -> History:
+        """Return a conversation that has only one user message."""
+        return cls(messages=[ModelRequest([UserPromptPart(prompt)])])
 
     @classmethod
     def read(cls, path: Path) -> History:
@@ -137,29 +141,45 @@ class History(BaseModel):
                 call = ToolCallPart(part.tool_name, tool_call_id=part.tool_call_id)
                 self.add_result(call, "This call ran, but the model provider rejected its result.", "failed")
 
-    def build_request(self, instructions: str) -> list[ModelMessage]:
-        """Return the conversation in a form that every provider and chat template accepts.
-
-        Every tool call gets a valid name, a JSON object as its arguments, and a result. Every user message
-        after the first follows a reply from the model. A call that has no result, for example after a crash,
-        is reported as interrupted.
-        """
-        request: list[ModelMessage] = []
-        for message in self.messages:
+    def as_text(self, turns: Turns) -> History:
+        """Return a copy in which some turns are sent as plain text: without reasoning or structured calls."""
+        copy = self.duplicate()
+        end = {"none": 0, "earlier": self.turns[-1], "all": len(self.messages)}[turns]
+        for index, message in enumerate(self.messages[:end]):
             if isinstance(message, ModelResponse):
-                request.append(
-                    replace(message, parts=[*map(_legal_part, message.parts)])
-                    if message.tool_calls
-                    else message
-                )
-                continue
-            if _is_prompt(message) and request and not _is_reply(request[-1]):
-                request = [*repair_messages(request), ModelResponse([TextPart(_NO_REPLY)])]
-            parts = [_legal_part(part) for part in message.parts]
-            if self.summary and not request:
-                parts = [UserPromptPart(_SUMMARY.format(self.summary) + _text(parts[0]))]
-            request.append(ModelRequest(parts, instructions=instructions or None))
-        return request
+                copy.messages[index] = replace(message, metadata={**(message.metadata or {}), "plain": True})
+        return copy
+
+    def forms(self) -> dict[Turns, History]:
+        """Return the distinct results of `as_text`, starting with the conversation as it is."""
+        forms: dict[Turns, History] = {}
+        for turns in ("none", "earlier", "all"):
+            if (form := self.as_text(turns)) not in forms.values():
+                forms[turns] = form
+        return forms
+
+    def masked(self) -> History:
+        """Return a conversation of the same shape and size that says nothing."""
+        copy = History(summary=_mask(self.summary))
+        for message in self.messages:
+            parts: list[Any] = []
+            for part in _parts([message]):
+                if isinstance(part, ToolCallPart):
+                    parts.append(replace(part, args={"x": _mask(str(part.args))}))
+                elif isinstance(part, ThinkingPart):  # Its signature would no longer match.
+                    parts.append(TextPart(_mask(part.content)))
+                else:
+                    parts.append(replace(part, content=_mask(part_text(part))))
+            copy.messages.append(type(message)(parts, metadata=message.metadata))
+        return copy
+
+    @property
+    def origin(self) -> str:
+        """The `origin` of the latest response that has one, or an empty string."""
+        for message in reversed(self.messages):
+            if message.metadata and "origin" in message.metadata:
+                return str(message.metadata["origin"])
+        return ""
 
     @property
     def size(self) -> int:
@@ -169,7 +189,7 @@ class History(BaseModel):
     @property
     def turns(self) -> list[int]:
         """The position in `messages` at which each turn starts."""
-        return [index for index, message in enumerate(self.messages) if _is_prompt(message)]
+        return [index for index, message in enumerate(self.messages) if is_prompt(message)]
 
     def shorten_results(self, length: int, *, latest: bool = False) -> None:
         """Cut tool results to `length` characters. Skip the last message unless `latest` is true."""
@@ -203,14 +223,14 @@ def record_partial_reply(path: Path, text: str) -> None:
 
 def measure(messages: Sequence[ModelMessage]) -> int:
     """Return the length of the messages' text, in characters."""
-    return sum(len(_text(part)) for part in _parts(messages))
+    return sum(len(part_text(part)) for part in _parts(messages))
 
 
 def transcript(messages: Sequence[ModelMessage]) -> str:
     """Format messages as plain text, for a model that summarizes them."""
     labels = {"user-prompt": "User", "text": "Assistant", "tool-call": "Call", "tool-return": "Result"}
     parts = (part for part in _parts(messages) if part.part_kind in labels)
-    return "\n".join(f"{labels[part.part_kind]}: {_text(part)}" for part in parts)
+    return "\n".join(f"{labels[part.part_kind]}: {part_text(part)}" for part in parts)
 
 
 def read_arguments(call: ToolCallPart) -> dict[str, Any] | None:
@@ -226,26 +246,21 @@ def _parts(messages: Sequence[ModelMessage]) -> Iterator[Any]:
     return (part for message in messages for part in message.parts)
 
 
-def _text(part: Any) -> str:
+def part_text(part: Any) -> str:
+    """Return the text of a part of a message. For a tool call, that is its name and arguments."""
     if isinstance(part, ToolCallPart):
         return f"{part.tool_name} {part.args}"
     return str(getattr(part, "content", ""))
 
 
-def _is_prompt(message: ModelMessage) -> bool:
+def is_prompt(message: ModelMessage) -> bool:
+    """Return whether a message is from the user."""
     return isinstance(message.parts[0], UserPromptPart)
 
 
-def _is_reply(message: ModelMessage) -> bool:
-    return isinstance(message, ModelResponse) and not message.tool_calls
-
-
-def _legal_part(part: Any) -> Any:
-    if isinstance(part, ToolCallPart) and read_arguments(part) is None:
-        part = replace(part, args={})
-    if isinstance(part, ToolCallPart | ToolReturnPart) and legal_name(part.tool_name) != part.tool_name:
-        part = replace(part, tool_name=legal_name(part.tool_name))
-    return part
+def _mask(text: str) -> str:
+    """Replace the letters of a text. Its word lengths stay, so that it has about as many tokens."""
+    return re.sub("[A-Za-z]", "x", text)
 
 
 def _join_surrogates(text: str) -> str:

@@ -5,18 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from pydantic_ai.messages import ModelMessage, ModelRequest, ModelResponse
+from pydantic_ai.messages import ModelMessage, ModelResponse
 
-from kagent_runtime.config import Compaction
+from kagent_runtime.config import Compaction, ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.python.history import History, measure, transcript
-from kagent_runtime.python.requests import ModelCaller
+from kagent_runtime.history import History, measure, transcript
+from kagent_runtime.requests import Caller, Context, build_request
 from kagent_runtime.tools import shorten
 
 _CHARACTERS_PER_TOKEN: Final = 4
 _OLD_RESULT_LENGTH: Final = 400
 _MIN_RESULT_LENGTH: Final = 200
 _MAX_SUMMARY_LENGTH: Final = 20_000
+_USEFUL_SHARE: Final = 0.2
+"""The share of a request that a summary must replace to be worth its cost and the loss of detail."""
 _SUMMARIZE: Final = (
     "Summarize this conversation for the assistant, who will continue it without seeing it. Keep the user's"
     " goals, decisions, names, identifiers and the actions already taken. Use at most {words} words."
@@ -30,20 +32,22 @@ class Compactor:
     """Shortens a conversation by cutting tool results and summarizing old turns with a model."""
 
     settings: Compaction
-    summarizer: ModelCaller
+    summarizer: Caller
 
-    async def compact_if_due(self, history: History) -> None:
+    async def compact_if_due(self, history: History, model: ModelConfig) -> None:
         """Summarize old turns if a configured turn or token limit is reached. On failure, change nothing."""
         if (size := self._size_to_keep(history)) is None:
             return
         smaller = history.duplicate()
         if not (removed := smaller.remove_oldest(size)):
             return
-        if summary := await self._summarize(history.summary, removed, 2 * history.size, _MAX_SUMMARY_LENGTH):
+        if summary := await self._summarize(
+            model, history.summary, removed, 2 * history.size, _MAX_SUMMARY_LENGTH
+        ):
             history.messages, history.summary = smaller.messages, summary
             self.summarizer.turn.notify("earlier turns were summarized for the model")
 
-    async def shrink(self, history: History) -> History | None:
+    async def shrink(self, history: History, model: ModelConfig) -> History | None:
         """Return a copy of a conversation, reduced to about half the size, or None if nothing can be removed.
 
         Shorten old results first, then summarize or drop old turns. The newest results are cut last, unless
@@ -59,7 +63,9 @@ class Compactor:
         if smaller.size > history.size * 0.8:
             if removed := smaller.remove_oldest(target * 2 // 3):
                 length = min(target // 3, (len(history.summary) + measure(removed)) // 2, _MAX_SUMMARY_LENGTH)
-                summary = await self._summarize(history.summary, removed, history.size * 3 // 4, length)
+                summary = await self._summarize(
+                    model, history.summary, removed, history.size * 3 // 4, length
+                )
                 smaller.summary = summary or f"{shorten(history.summary, length)}\n{_DROPPED}".strip()
             else:
                 smaller.shorten_results(result_length, latest=True)
@@ -70,28 +76,38 @@ class Compactor:
     def _size_to_keep(self, history: History) -> int | None:
         """Return how many characters of recent messages to keep verbatim, or None if no summary is due."""
         settings, messages, turns = self.settings, history.messages, history.turns
-        if settings.token_threshold and _count_tokens(history) > settings.token_threshold:
+        if settings.token_threshold and (tokens := _count_tokens(history)) > settings.token_threshold:
             first = max(0, len(messages) - 1 - settings.event_retention_size)
             if first > turns[-1]:  # A long turn keeps its prompt and its latest steps.
-                return measure([messages[turns[-1]], *messages[first:]])
-            return measure(messages[max(start for start in turns if start <= first) :])
+                kept = measure([messages[turns[-1]], *messages[first:]])
+            else:
+                kept = measure(messages[max(start for start in turns if start <= first) :])
+            # The prompt, the tools and the retained messages can exceed the threshold by themselves.
+            if (measure(messages) - kept) / _CHARACTERS_PER_TOKEN >= tokens * _USEFUL_SHARE:
+                return kept
         overlap = settings.overlap_size if history.summary else 0
         if settings.interval and len(turns) > settings.interval + overlap:
             return measure(messages[turns[-1 - settings.overlap_size :][0] :])
         return None
 
-    async def _summarize(self, summary: str, removed: list[ModelMessage], limit: int, length: int) -> str:
+    async def _summarize(
+        self, model: ModelConfig, summary: str, removed: list[ModelMessage], limit: int, length: int
+    ) -> str:
         """Summarize the `removed` messages in at most `length` characters. Return "" on failure."""
         if length <= len(_DROPPED):
             return ""
         template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))
         text = shorten(f"{summary}\n{transcript(removed)}".strip(), limit)
-        prompt = ModelRequest.user_text_prompt(template.replace("{conversation_history}", text))
+        prompt = History.of(template.replace("{conversation_history}", text))
         try:
-            response = await self.summarizer.send([prompt])
+            response = await self.summarizer.send(
+                build_request(prompt, Context(self.settings.model or model))
+            )
         except TurnError as error:
             self.summarizer.turn.notify(f"cannot summarize earlier turns: {error.message}")
             return ""
+        finally:
+            await self.summarizer.close()
         return shorten((response.text or "").encode(errors="replace").decode().strip(), length)
 
 

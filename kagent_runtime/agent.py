@@ -3,39 +3,48 @@
 from __future__ import annotations
 
 import asyncio
-import copy
-from collections.abc import Mapping
-from functools import cache, cached_property
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Final
 
-from pydantic_ai import exceptions
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
-from pydantic_ai.models import Model, ModelRequestParameters
-from pydantic_ai.output import OutputObjectDefinition
 from pydantic_ai.tools import ToolDefinition
 
 from kagent_runtime.approvals import Decision
-from kagent_runtime.config import AgentConfig, Compaction, OutputConfig
-from kagent_runtime.engine import ApprovalRequiredError, Progress, Turn, TurnError, history_path
-from kagent_runtime.providers import REJECTED_INPUT, model_error
-from kagent_runtime.python.compaction import Compactor
-from kagent_runtime.python.history import History, Outcome, read_arguments, record_partial_reply
-from kagent_runtime.python.models import create_model, import_provider
-from kagent_runtime.python.requests import ModelCaller
+from kagent_runtime.compaction import Compactor
+from kagent_runtime.config import AgentConfig
+from kagent_runtime.engine import (
+    MAX_CALLS_PER_RESPONSE,
+    MAX_CALLS_PER_TURN,
+    ApprovalRequiredError,
+    Progress,
+    Turn,
+    TurnError,
+    history_path,
+)
+from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply
+from kagent_runtime.providers import list_variants
+from kagent_runtime.recovery import Ladder
 from kagent_runtime.replay import PastTurn
+from kagent_runtime.requests import Caller, Context
 from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, ToolError, shared_tool
 from kagent_runtime.tracing import span
 
+_TOO_MANY_CALLS: Final = (
+    f"This call and all later ones did not run, because a response may have at most {MAX_CALLS_PER_RESPONSE}."
+)
 
-class PythonEngine:
-    """Answers messages for a `python` Harness by calling the agent's model and tools through pydantic-ai."""
+
+class AgentEngine:
+    """Answers messages with a model and tools. The engines differ only in how they call the model."""
 
     def __init__(self, config: AgentConfig) -> None:
         self.skills = config.skill_names()
-        self._main = _Agent(config, "", Toolbox(config), config.compaction)
+        self._main = _Agent(config, "", Toolbox(config), config)
 
     async def run(self, turn: Turn) -> None:
         """Answer a message."""
@@ -57,34 +66,26 @@ class _Agent:
     If this agent is a Shared sub-agent, `binding` is its name. For the sandbox's top agent, it is empty.
     """
 
-    def __init__(self, config: AgentConfig, binding: str, toolbox: Toolbox, compaction: Compaction) -> None:
+    def __init__(self, config: AgentConfig, binding: str, toolbox: Toolbox, top: AgentConfig) -> None:
         self.config = config
         self.binding = binding
-        self.compaction = compaction
+        self.compaction = top.compaction
+        self.create_caller = _load_caller(config, top)
         self.read_history = cache(History.read)  # Only this object writes the file.
         self._toolbox = toolbox
-        self._children = [_Agent(child, child.name, toolbox, compaction) for child in config.sub_agents]
+        self._children = [_Agent(child, child.name, toolbox, top) for child in config.sub_agents]
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
-        import_provider(config.model)
-        import_provider(compaction.model or config.model)
+        # A CLI process needs up to 250 MB, so Shared agents take turns on those engines.
+        self._child_slot = nullcontext() if top.engine == "python" else asyncio.Lock()
         if config.output:
             import_module("kagent_runtime.output")
-
-    @cached_property
-    def model(self) -> Model:
-        return create_model(self.config.model, stream=self.config.stream)
-
-    @cached_property
-    def summarizer(self) -> Model:
-        config = self.compaction.model
-        return create_model(config, stream=self.config.stream) if config else self.model
 
     async def answer(self, prompt: str, progress: Progress) -> str:
         """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
         async with self._busy:
             if self.binding and any(self.includes(call.agent) for call in progress.waiting):
                 raise ToolError("The agent is busy with another call. Call it again afterwards.")
-            children = [child.as_tool(progress) for child in self._children]
+            children = [self._child_tool(child, progress) for child in self._children]
             with span("invoke_agent", self.config.name):
                 tools, notes = await self._toolbox.open(self.config, children, progress)
                 return await _Conversation(self, tools, notes, progress).run(prompt)
@@ -102,8 +103,12 @@ class _Agent:
         """Return whether the name `binding` refers to this agent or one of its sub-agents."""
         return binding == self.binding or any(child.includes(binding) for child in self._children)
 
-    def as_tool(self, progress: Progress) -> AgentTool:
-        return shared_tool(self.config, lambda task: self.answer(task, progress))
+    def _child_tool(self, child: _Agent, progress: Progress) -> AgentTool:
+        async def answer(task: str) -> str:
+            async with self._child_slot:
+                return await child.answer(task, progress)
+
+        return shared_tool(child.config, answer)
 
 
 class _Conversation:
@@ -113,13 +118,31 @@ class _Conversation:
         self._agent, self._tools, self._progress = agent, tools, progress
         self._path = history_path(progress.turn.directory, agent.binding)
         self._history = agent.read_history(self._path)
-        self._caller = ModelCaller(agent.model, agent.config.stream, progress.turn, self._show)
-        summarizer = ModelCaller(agent.summarizer, agent.config.stream, progress.turn)
-        self._compactor = Compactor(agent.compaction, summarizer)
-        self._instructions = f"{agent.config.instruction}\n\n{notes}" if notes else agent.config.instruction
-        self._parameters = _build_parameters(agent.model, tools, agent.config.output, progress.turn)
+        self._caller = agent.create_caller(progress.turn, self._show)
+        config = agent.config
+        instructions = f"{config.instruction}\n\n{notes}" if notes else config.instruction
+        # In strict mode, a provider would allow no keys in a free-form object.
+        definitions = [
+            ToolDefinition(
+                name=name, description=tool.description, parameters_json_schema=tool.schema, strict=False
+            )
+            for name, tool in tools.items()
+        ]
+        contexts = [
+            Context(model, instructions, definitions, config.output) for model in list_variants(config.model)
+        ]
+        silent = agent.create_caller(progress.turn, None)
+        self._ladder = Ladder(
+            self._history, self._caller, silent, Compactor(agent.compaction, silent), contexts
+        )
 
     async def run(self, prompt: str) -> str:
+        try:
+            return await self._converse(prompt)
+        finally:
+            await self._caller.close()  # No CLI process runs between messages, or during an approval.
+
+    async def _converse(self, prompt: str) -> str:
         history, progress = self._history, self._progress
         has_worked = any(self._agent.includes(each.call.agent) for each in progress.decisions)
         if has_worked:
@@ -144,52 +167,32 @@ class _Conversation:
         """Get and save the model's next response. If it is cut off, save its text and raise TurnError."""
         history = self._history
         try:
-            await self._compactor.compact_if_due(history)
-            response = await self._send()
+            response = await self._ladder.send()
             if reason := {"length": "MODEL_OUTPUT_LIMIT", "content_filter": "MODEL_REPLY_FILTERED"}.get(
                 response.finish_reason or ""
             ):
                 raise self._error(reason)
-        except (TurnError, asyncio.CancelledError) as error:
+        except (TurnError, asyncio.CancelledError):
             if self._caller.text:  # The next message often refers to it: "Shorter, please."
                 history.add_response(ModelResponse([TextPart(self._caller.text)]))
-            elif isinstance(error, TurnError) and error.failure.reason in REJECTED_INPUT:
-                history.withdraw_input()
-                history.rejected = True
             raise
         else:
+            # A model that is stuck can repeat a call until it fills the window. One extra call is kept, so
+            # that its result can tell the model about the limit.
+            if extra := response.tool_calls[MAX_CALLS_PER_RESPONSE:]:
+                dropped = set(map(id, extra[1:]))
+                response.parts = [part for part in response.parts if id(part) not in dropped]
+                self._progress.turn.notify(
+                    f"the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool calls in one response;"
+                    " the rest did not run"
+                )
             history.add_response(response)
+            if extra:
+                history.add_result(extra[0], _TOO_MANY_CALLS, "failed")
             return response
         finally:
             self._caller.text = ""
             history.write(self._path)
-
-    async def _send(self) -> ModelResponse:
-        """Send the conversation, shortening it if it is too large. Save the shorter copy only if accepted.
-
-        Providers report an oversized request in many ways, so a second consecutive rejection of any kind is
-        also treated as a size error.
-        """
-        history = candidate = self._history
-        first_error = None
-        while True:
-            try:
-                request = candidate.build_request(self._instructions)
-                response = await self._caller.send(request, self._parameters)
-                break
-            except TurnError as error:
-                reason, first_error = error.failure.reason, first_error or error
-                again = reason == "MODEL_REQUEST_REJECTED" and history.rejected
-                if self._caller.text or not (reason == "MODEL_CONTEXT_EXCEEDED" or again):
-                    raise
-                if (smaller := await self._compactor.shrink(candidate)) is None:
-                    raise first_error from None
-                candidate = smaller
-        if candidate is not history:
-            history.messages, history.summary = candidate.messages, candidate.summary
-            self._progress.turn.notify("the conversation was shortened to fit the model's context window")
-        history.rejected = False
-        return response
 
     def _show(self, text: str) -> None:
         """Append text to the reply that the user sees, with a blank line between responses.
@@ -221,8 +224,11 @@ class _Conversation:
         """Run one tool call and save its result immediately. Save nothing if the call needs approval."""
         tool, arguments = self._tools.get(call.tool_name), read_arguments(call)
         outcome: Outcome = "failed"
+        self._progress.calls += 1
         if decision and not decision.approved:
             text, outcome = decision.denial, "denied"
+        elif self._progress.calls > MAX_CALLS_PER_TURN:
+            text = f"This call did not run, because the turn reached its limit of {MAX_CALLS_PER_TURN} calls."
         elif tool is None:
             text = f"There is no tool named `{call.tool_name}`. Available tools: {', '.join(self._tools)}"
         elif arguments is None:
@@ -240,45 +246,24 @@ class _Conversation:
         self._history.write(self._path)
 
     def _error(self, reason: str, detail: str = "") -> TurnError:
-        model = self._caller.model
-        return model_error(reason, model.model_name, model.base_url or "", 0, detail)
+        return self._caller.error(self._agent.config.model, reason, detail=detail)
 
 
-def _build_parameters(
-    model: Model, tools: Mapping[str, AgentTool], output: OutputConfig | None, turn: Turn
-) -> ModelRequestParameters:
-    """Build a request's tool list and output schema. Omit tools whose schemas the provider cannot use."""
-    parameters = ModelRequestParameters()
-    for name, tool in tools.items():
-        # In strict mode, a provider would allow no keys in a free-form object.
-        definition = ToolDefinition(
-            name=name, description=tool.description, parameters_json_schema=tool.schema, strict=False
-        )
-        try:
-            if tool.kind == "tool":
-                model.customize_request_parameters(ModelRequestParameters(function_tools=[definition]))
-            parameters.function_tools.append(definition)
-        except (exceptions.UserError, LookupError, TypeError, AttributeError, RecursionError):
-            turn.notify(f"the tool `{tool.name}` is left out, because the model cannot use its input schema")
-    if output is not None:
-        # Anthropic's native structured output forces objects with arbitrary keys to be empty.
-        is_native = (
-            model.profile.get("supports_json_schema_output")
-            and not _has_map(output.json_schema)
-            and (not tools or model.profile.get("google_supports_tool_combination", True))
-        )
-        parameters.output_mode = "native" if is_native else "prompted"
-        parameters.output_object = OutputObjectDefinition(
-            copy.deepcopy(output.json_schema), name="answer", strict=output.strict or None
-        )
-    return parameters
+def _load_caller(
+    config: AgentConfig, top: AgentConfig
+) -> Callable[[Turn, Callable[[str], None] | None], Caller]:
+    """Import the engine of the sandbox's `top` agent, and return what creates a Caller for `config`."""
+    if top.engine == "claude":
+        from kagent_runtime.sdk.claude import ClaudeSession
 
+        return ClaudeSession
+    if top.engine == "codex":
+        from kagent_runtime.sdk.codex import CodexSession
 
-def _has_map(schema: dict[str, Any]) -> bool:
-    """Return whether a schema contains an object with arbitrary keys, such as a set of labels."""
-    lists_no_keys = "object" in schema.get("type", ()) and not schema.get("properties")
-    if schema.get("additionalProperties", lists_no_keys) is not False:
-        return True
-    children = [*schema.get("properties", {}).values(), *schema.get("$defs", {}).values()]
-    children += [*schema.get("anyOf", ()), schema.get("items")]
-    return any(_has_map(child) for child in children if isinstance(child, dict))
+        return CodexSession
+    from kagent_runtime.python.models import import_provider
+    from kagent_runtime.python.requests import ModelCaller
+
+    import_provider(config.model)
+    import_provider(top.compaction.model or config.model)
+    return partial(ModelCaller, clients={}, stream=config.stream)

@@ -1,0 +1,149 @@
+"""Get a response from a model that rejects the conversation as it is.
+
+Providers and gateways report the same problem with any status and in any words. This module therefore
+finds the cause by experiment:
+
+1. Send a trivial conversation. If that fails too, try the model's other APIs, and otherwise give up.
+2. Send the history as plain text: first the earlier turns, then the current one too.
+3. Halve the conversation, and repeat from step 2.
+
+A smaller conversation replaces the saved one only if size is shown to be the cause. No step runs a tool.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from pydantic_ai.messages import ModelResponse
+
+from kagent_runtime.compaction import Compactor
+from kagent_runtime.engine import TurnError
+from kagent_runtime.history import History
+from kagent_runtime.requests import Caller, Context, build_request
+
+PROBE: Final = "Reply with OK."
+"""The message that tests whether a provider answers at all."""
+
+_TOO_LARGE: Final = "MODEL_CONTEXT_EXCEEDED"
+_REJECTED: Final = "MODEL_REQUEST_REJECTED"
+_RATE_LIMITED: Final = "MODEL_RATE_LIMITED"
+
+
+@dataclass(slots=True)
+class Ladder:
+    """Sends one agent's conversation, in ever simpler forms until the model accepts one.
+
+    Attributes:
+        prober: Sends the experiments, whose responses are discarded.
+        contexts: The ways to call the model. The first is the one in use.
+    """
+
+    history: History
+    caller: Caller
+    prober: Caller
+    compactor: Compactor
+    contexts: Sequence[Context]
+
+    def __post_init__(self) -> None:
+        # Start with the API that answered last, so that only a conversation's first request has to search.
+        origin = self.history.origin
+        self.contexts = sorted(self.contexts, key=lambda context: context.origin != origin)
+
+    async def send(self) -> ModelResponse:
+        """Return the model's next response. Raise TurnError if no form of the conversation is accepted."""
+        await self.compactor.compact_if_due(self.history, self.contexts[0].model)
+        outcome = await self._attempt(self.history, retry=True)
+        if isinstance(outcome, ModelResponse):
+            return outcome
+        if outcome.failure.reason == _TOO_LARGE:  # The provider has named the cause, which saves two steps.
+            return await self._descend(
+                await self.compactor.shrink(self.history, self.contexts[0].model), outcome
+            )
+        if await self._answers(self.contexts[0]):
+            return await self._descend(self.history, outcome)
+        # A busy provider is no reason to change the API.
+        if outcome.failure.reason == _REJECTED and await self._change_api():
+            return await self.send()
+        raise outcome
+
+    async def _change_api(self) -> bool:
+        """Look for a way to call the model that works, and use it for this turn. Return whether one does."""
+        current, *others = self.contexts
+        for other in others:
+            if await self._answers(other, retry=True):
+                # If the current API works now too, the cause was an outage.
+                self.contexts = [current if await self._answers(current) else other]
+                if self.contexts[0].model.reasoning_effort == "none" != current.model.reasoning_effort:
+                    self.caller.turn.notify("reasoning was turned off, because the endpoint rejects it")
+                return True
+        return False
+
+    async def _descend(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
+        """Try `candidate` in each form, and then ever smaller copies of it."""
+        cause = reason = first_error.failure.reason
+        larger = self.history
+        while candidate is not None:
+            larger_reason = reason
+            for plain_turns, form in candidate.forms().items():
+                outcome = await self._attempt(form, retry=cause in (_TOO_LARGE, _REJECTED))
+                if isinstance(outcome, ModelResponse):
+                    if candidate is self.history:
+                        self.history.messages = form.messages
+                    else:
+                        await self._keep_if_needed(form, larger.as_text(plain_turns), larger_reason)
+                    return outcome
+                reason = outcome.failure.reason
+                if reason == _TOO_LARGE:
+                    break
+                if reason not in (cause, _REJECTED):  # An outage has begun, so failures prove nothing.
+                    raise outcome
+            larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
+        # Only the latest input is left. If it stayed, every later turn would fail too.
+        if reason == _TOO_LARGE or (reason != _RATE_LIMITED and await self._answers(self.contexts[0])):
+            self.history.withdraw_input()
+        raise first_error
+
+    async def _keep_if_needed(self, accepted: History, larger: History, reason: str) -> None:
+        """Save the `accepted` conversation if `larger`, which failed for `reason`, failed for its size."""
+        # After an outage, or if a filter objected to some words, the same amount of other text is accepted.
+        # A rate limit also lets small requests through, but it passes.
+        is_too_large = reason == _TOO_LARGE or (
+            reason != _RATE_LIMITED
+            and await self._probe(larger.masked(), self.contexts[0], retry=True) == reason
+        )
+        if is_too_large:
+            self.history.messages, self.history.summary = accepted.messages, accepted.summary
+            self.caller.turn.notify("the conversation was shortened to fit the model's context window")
+        else:
+            self.caller.turn.notify(
+                "the provider rejected the whole conversation, so this reply used only a part"
+            )
+
+    async def _attempt(self, history: History, *, retry: bool) -> ModelResponse | TurnError:
+        """Send a conversation. Return an error that another form might avoid, and raise any other."""
+        request = build_request(history, self.contexts[0])
+        try:
+            response = await self.caller.send(request, retry=retry)
+        except TurnError as error:
+            if self.caller.text or not error.failure.reason.startswith("MODEL_"):
+                raise
+            return error
+        prefix = "" if self.caller.has_diverged else request.prefixes[-1]
+        response.metadata = {"origin": request.context.origin, "prefix": prefix}
+        return response
+
+    async def _answers(self, context: Context, *, retry: bool = False) -> bool:
+        """Return whether the model accepts the agent's prompt and tools with a trivial conversation."""
+        return not await self._probe(History.of(PROBE), context, retry=retry)
+
+    async def _probe(self, history: History, context: Context, *, retry: bool) -> str:
+        """Send an experiment. Return the reason code of its failure, or "" if it is accepted."""
+        try:
+            await self.prober.send(build_request(history, context), retry=retry)
+        except TurnError as error:
+            return error.failure.reason
+        finally:
+            await self.prober.close()
+        return ""
