@@ -97,8 +97,8 @@ class Ladder:
                 reason = outcome.failure.reason
                 if reason == _TOO_LARGE:
                     break
-                if reason not in (cause, _REJECTED):  # An outage has begun, so failures prove nothing.
-                    raise outcome
+                if reason != cause and not await self._answers(self.contexts[0]):
+                    raise outcome  # An outage has begun, so further failures would prove nothing.
             larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
         # Only the latest input is left. If it stayed, every later turn would fail too.
         if reason == _TOO_LARGE or (reason != _RATE_LIMITED and await self._answers(self.contexts[0])):
@@ -118,7 +118,7 @@ class Ladder:
             self.caller.turn.notify("the conversation was shortened to fit the model's context window")
         else:
             self.caller.turn.notify(
-                "the provider rejected the whole conversation, so this reply used only a part"
+                "the provider rejected the full history, so the model saw only part of it this time"
             )
 
     async def _attempt(self, history: History, *, retry: bool) -> ModelResponse | TurnError:

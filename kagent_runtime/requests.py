@@ -200,7 +200,8 @@ def _adapt_response(response: ModelResponse, origin: str, prefix: str) -> ModelR
         elif isinstance(part, TextPart) and part.content.strip():
             parts.append(part if is_in_place else TextPart(part.content))
         elif isinstance(part, ToolCallPart):
-            call = ToolCallPart(legal_name(part.tool_name), part.args if read_arguments(part) else "{}")
+            arguments: Any = part.args if read_arguments(part) else "{}"
+            call = ToolCallPart(legal_name(part.tool_name), arguments)
             # The ID and details of a part refer to the reasoning before it, so they go with it.
             if is_in_place:
                 call.id, call.provider_name = part.id, part.provider_name

@@ -17,6 +17,7 @@ from unittest.mock import patch
 from pydantic_ai.exceptions import AgentRunError
 from pydantic_ai.messages import ModelResponse
 from pydantic_ai.models import Model
+from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_evals.evaluators import LLMJudge
 
@@ -48,6 +49,7 @@ from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.config import CONFIG_VARIABLE, parse_config
 from kagent_runtime.engine import TurnError
 from kagent_runtime.pins import find_invalid, find_undeclared
+from kagent_runtime.providers import list_variants
 from kagent_runtime.python.models import create_model, explain_error, is_temporary
 from kagent_runtime.python.requests import RETRY_DELAYS
 
@@ -267,7 +269,15 @@ class AgentRunner:
             it: key for it, key in variables.items() if it.endswith("_API_KEY") or it.startswith(_AWS_KEYS)
         }
         with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
-            return _RetryingModel(create_model(config, stream=False))
+            models = [
+                _RetryingModel(create_model(variant, stream=False)) for variant in list_variants(config)
+            ]
+        # The judge answers with a tool call, for which a model may demand another API.
+        return FallbackModel(*models, fallback_on=_demands_responses_api) if models[1:] else models[0]
+
+
+def _demands_responses_api(error: Exception) -> bool:
+    return "/responses" in str(error)
 
 
 class _RetryingModel(WrapperModel):

@@ -72,6 +72,8 @@ def commit(root: Path) -> None:
 
 def script(request: ModelRequest) -> Reply:
     if "Rubric" in request.prompt:
+        if request.body.get("reasoning_effort") != "none":
+            return Raw(400, '{"error": {"message": "Tools need /v1/responses, which this gateway lacks."}}')
         function = {
             "name": next(iter(request.tools)),
             "arguments": '{"reason": "Rude.", "pass": false, "score": 0}',

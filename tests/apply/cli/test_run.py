@@ -26,6 +26,7 @@ from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential, PreparedMember
 from kagent_render import Project
+from kagent_runtime.recovery import PROBE
 from tests.apply.cli.calling import call
 from tests.apply.cli.stdio_server import COMMAND as STDIO_SERVER
 from tests.docs.terminal import run_in_terminal
@@ -60,7 +61,7 @@ def _write_skill(directory: Path, name: str) -> Path:
 @pytest.mark.process
 def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def script(request: ModelRequest) -> Reply:
-        if request.prompt == "fail":
+        if request.prompt in ("fail", PROBE):
             return Raw(401)
         return f"Re: {request.prompt}" if request.results else Call("load_skill", {"name": "oncall"})
 

@@ -66,6 +66,14 @@ def test_overflow_in_any_words_does_not_repeat_a_tool(world: World, tmp_path: Pa
     assert (world.server.tasks, world.provider.overflows) == (["pods"], 0)
 
 
+def test_proxy_and_model_report_their_limits_differently(world: World, tmp_path: Path) -> None:
+    world.provider.window, world.provider.overflow = 30_000, error(413)
+    world.provider.script = lambda prompt: error(500) if len(str(prompt.parts)) > 5000 else obey(prompt)
+    world.server.run = lambda *_: "Running. " * 5000
+    with world.run(tmp_path) as actor:
+        assert "Running." in actor.reply("read:pods")
+
+
 def test_rejected_calls_are_sent_as_text(world: World, tmp_path: Path) -> None:
     world.provider.script = lambda prompt: (
         error(422) if prompt.tasks else obey(prompt) if len(prompt.parts) == 1 else "Done."
