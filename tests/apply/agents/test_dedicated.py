@@ -25,6 +25,7 @@ from kagent_apply.conversations import tools
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.store.interface import StoreError
 from kagent_runtime.protocol import CALL_ID_KEY
+from kagent_runtime.recovery import PROBE
 from kagent_runtime.usage import read_usage
 from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
 from tests.apply.backends.local.processes import until
@@ -62,7 +63,7 @@ class Tree:
         if request.prompt == "block":
             self.blocked.set()
             self.release.wait(TIMEOUT * 2)
-        return Raw(401) if request.prompt == "fail" else request.prompt.upper()
+        return Raw(401) if request.prompt in ("fail", PROBE) else request.prompt.upper()
 
     def received(self, prompt: str) -> list[ModelRequest]:
         return [request for request in self.requests if request.prompt == prompt]

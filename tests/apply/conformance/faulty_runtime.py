@@ -32,6 +32,8 @@ class FaultyEngine:
             turn.directory = Path(os.environ["TMPDIR"])
         if FAULT == "shares-history-with-copies":
             turn.directory = turn.directory.parent
+        if FAULT == "ignores-cancellation":  # The same engine would wait for the canceled turn.
+            self.engine = process.load_engine(None, os.environ)
         answer = self.engine.run(turn)
         await (asyncio.shield(answer) if FAULT == "ignores-cancellation" else answer)
 

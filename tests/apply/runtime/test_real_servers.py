@@ -88,7 +88,9 @@ def test_agent_uses_three_real_servers(servers: list[dict[str, Any]], tmp_path: 
         (Call("resources_get", where), "teal"),
     ]
     with open_world() as world, world.run(tmp_path / "data", api, http_tools=servers) as actor:
-        world.provider.script = lambda prompt: prompt.results or steps[int(prompt.text)][0]
+        world.provider.script = lambda prompt: (
+            "OK" if prompt.is_probe else prompt.results or steps[int(prompt.text)][0]
+        )
         for number, (_, expected) in enumerate(steps):
             outcome = actor.ask(str(number))
             assert (outcome.failure.reason, outcome.notices) == ("", [])
