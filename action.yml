@@ -23,8 +23,8 @@ inputs:
     description: Fetched ref that holds the output, such as `origin/deploy`. The review then replaces the check
     default: ""
   fail-on:
-    description: Fail if an agent gains access (`widening`), or only report it (`never`)
-    default: widening
+    description: Fail on a risky change (`risk`), on any gain in access (`widening`), or `never`
+    default: risk
   approval-label:
     description: Label with which a reviewer approves widening changes. A later push needs a new approval
     default: agent-access-approved

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Render a copy of examples/incident, review a change to it, talk to its coordinator and fork the conversation.
+# Review a one-line change to a copy of examples/abilities.
+# Render a copy of examples/incident, talk to its coordinator and fork the conversation.
 # Then test a prompt edit in a copy of examples/oncall.
 # Usage: demo.sh BIN, where BIN is the directory that contains python, kagent-render and kagent-apply.
 set -euo pipefail
@@ -23,6 +24,22 @@ run() {
   "$@"
 }
 
+cp -R "$examples/abilities" "$workdir/abilities"
+cd "$workdir/abilities"
+git init --quiet
+git add .
+git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Add two agents"
+
+heading "A one-line change gives an agent one more read-only tool."
+sed 's/k8s_get_events/&, k8s_get_resources/' "$examples/abilities/agents.yaml" >agents.yaml
+git --no-pager diff --unified=0 | tail -n 2
+
+heading "The review follows the tool to its role, and fails the check."
+run kagent-render diff --fail-on risk || [ $? = 1 ]
+
+heading "This is what each agent could then do."
+run kagent-render show | sed '/^For the cause/,$d'
+
 cp -R "$examples/incident" "$workdir/team"
 cd "$workdir/team"
 rm -r rendered
@@ -33,15 +50,8 @@ git init --quiet
 git add .
 git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Add three agents"
 
-heading "Give the coordinator a new tool, render again and review the change."
-git apply "$examples/demo.patch"
-kagent-render render >/dev/null 2>&1
-run kagent-render diff
-
-heading "Discard that change, and talk to the coordinator."
+heading "Talk to the coordinator."
 echo "# The model is a scripted server on loopback. Everything else is real."
-git checkout --quiet .
-git clean --quiet --force -d
 mkfifo "$workdir/url"
 PYTHONPATH="$examples/.." python -m scripts.demo_model >"$workdir/url" &
 model=$!

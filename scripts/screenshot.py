@@ -17,7 +17,7 @@ REPOSITORY = Path(__file__).parents[1]
 def _run_review() -> str:
     render = (sys.executable, "-m", "kagent_render")
     with tempfile.TemporaryDirectory() as directory:
-        shutil.copytree(REPOSITORY / "examples/incident", directory, dirs_exist_ok=True)
+        shutil.copytree(REPOSITORY / "examples/abilities", directory, dirs_exist_ok=True)
         for command in (
             ("git", "init"),
             ("git", "add", "."),
@@ -31,8 +31,7 @@ def _run_review() -> str:
                 "-m",
                 "Add agents",
             ),
-            ("git", "apply", str(REPOSITORY / "examples/demo.patch")),
-            (*render, "render"),
+            ("perl", "-pi", "-e", "s/k8s_get_events/$&, k8s_get_resources/", "agents.yaml"),
             (*render, "diff", "--color", "always"),
         ):
             result = subprocess.run(command, cwd=directory, check=True, capture_output=True, text=True)

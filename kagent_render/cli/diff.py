@@ -40,7 +40,11 @@ FORMATS = ("text", "json", "markdown", "html")
     help="Read artifact and image digests from this branch, which `commit` writes.",
 )
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
-@click.option("--fail-on", type=click.Choice(["widening"]), help="Exit with 1 if an agent gains access.")
+@click.option(
+    "--fail-on",
+    type=click.Choice(["risk", "widening"]),
+    help="Exit with 1 on a risky change, or on any gain in access.",
+)
 @shared_options(path_option, staged_option, offline_option, charts_option, formats=FORMATS)
 def command(
     options: CliOptions,
@@ -70,7 +74,8 @@ def command(
         _print_json(review)
     else:
         _print_review(review, options)
-    failed = (exit_code and review.differs) or (fail_on == "widening" and review.widens)
+    gates = {None: False, "risk": review.is_risky, "widening": review.widens}
+    failed = (exit_code and review.differs) or gates[fail_on]
     sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
 
 

@@ -100,9 +100,8 @@ def _truncate(markdown: str, max_bytes: int) -> str:
 
 def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
     """Yield the JSON of each project's selected agents."""
-    index = cache(
-        lambda inventory: Deployment(inventory.objects)
-    )  # The projects of one repository have the same objects.
+    # The projects of one repository have the same objects.
+    index = cache(lambda inventory: Deployment(inventory.objects))
     profilers = [
         Profiler(project.root, project.preparation, index(project.inventory)) for project in projects
     ]

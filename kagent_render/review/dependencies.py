@@ -25,7 +25,7 @@ from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.topics import Effect
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.kinds import Source
-from kagent_render.sources.references import ANY, is_installation, list_references
+from kagent_render.sources.references import ANY, RBAC_GROUP, list_references
 from kagent_render.sources.secrets import NAME_HASH
 
 _BOOKKEEPING: Final = re.compile(
@@ -58,12 +58,7 @@ class Dependencies:
         """Return the changes to kagent's controller and the other objects that affect all agents."""
         sides = []
         for side in (self._base, self._head):
-            roots = [
-                document
-                for document in side.inventory.objects
-                if is_installation(document) and not side.view.is_excluded(document.path)
-            ]
-            sides.append(_list_copies(side, side.inventory.graph.follow(roots)))
+            sides.append(_list_copies(side, side.inventory.graph.follow(side.installation)))
         # Uninstalling kagent takes every agent with it.
         return list(self._compare(sides[0], sides[1])) if sides[1] else []
 
@@ -154,6 +149,8 @@ class Dependencies:
         by_name: defaultdict[tuple[str, str], tuple[list[_Copy], list[_Copy]]] = defaultdict(lambda: ([], []))
         for index, copies in enumerate((old, new)):
             for copy in dict.fromkeys(copies):
+                if copy.document.ref.group == RBAC_GROUP:  # `access` compares roles by their meaning.
+                    continue
                 # A generated name changes with the content.
                 by_name[copy.document.ref.kind, NAME_HASH.sub("", copy.document.ref.name or "")][
                     index
@@ -271,7 +268,6 @@ def _list_copies(side: Side, documents: Iterable[Document]) -> list[_Copy]:
     copies: list[_Copy] = []
     for document in documents:
         # The lock has the record of an external object.
-        # RBAC: skip `document.ref.group == RBAC_GROUP` here once abilities compare roles by meaning.
         if not (EXTERNAL_DIRECTORY in document.path and is_input(document)):
             copies += (_Copy(document, source) for source in side.inventory.owners.get(document, ()))
     return copies
@@ -295,8 +291,10 @@ def describe_edit(
             "kagent.dev"
         )
         effects = [Effect.WIDENS if can_restrict else Effect.NARROWS]
+        is_risky = can_restrict
     else:
-        effects = [change.effect for change in compare_fields(old or {}, new)]
+        fields = list(compare_fields(old or {}, new))
+        effects, is_risky = [field.effect for field in fields], any(field.is_risky for field in fields)
     if not effects:
         return None
     old_digest, new_digest = (get_field(content, _SECRET_DIGEST) for content in (old, new))
@@ -307,7 +305,18 @@ def describe_edit(
     ]
     lines = yaml_diff(*shown) if new is not None else ()
     patches = (Patch("", kind, lines),) if lines else ()
-    return Change(topics.DEPENDENCY, "", _title(document), kind, combine(effects), None, None, patches, note)
+    return Change(
+        topics.DEPENDENCY,
+        "",
+        _title(document),
+        kind,
+        combine(effects),
+        None,
+        None,
+        patches,
+        note,
+        is_risky=is_risky,
+    )
 
 
 def _title(document: Document) -> str:

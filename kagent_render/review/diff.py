@@ -35,6 +35,8 @@ from kagent_render.pipeline.roots import (
     open_repository_files,
     open_roots_at,
 )
+from kagent_render.review.access.comparison import AccessComparison
+from kagent_render.review.access.risk import mark_risks
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.dependencies import Dependencies, compare_manifests
 from kagent_render.review.deployed import (
@@ -229,6 +231,7 @@ class _ReviewBuilder:
     def __init__(self, base: Side, head: Side, progress: Progress) -> None:
         self._base, self._head = base, head
         self._dependencies = Dependencies(base, head)
+        self._access = AccessComparison(base, head)
         self._skills = cache(lambda side, project: SkillReader(project, side.options, progress))
         self._kustomizations = cache(
             lambda side: side.files.kustomizations(project.root for project in side.projects.values())
@@ -245,7 +248,7 @@ class _ReviewBuilder:
         base, head = self._base, self._head
         for path in sorted({*base.projects, *head.projects}):
             self._add_project(path, base.projects.get(path), head.projects.get(path))
-        if changes := self._dependencies.compare_installation():
+        if changes := self._access.compare_installation() + self._dependencies.compare_installation():
             self._subjects.append(
                 Subject(SubjectType.ROOT, INSTALLATION, "", ChangeKind.CHANGED, tuple(changes))
             )
@@ -268,7 +271,7 @@ class _ReviewBuilder:
         return Review(
             base.ref,
             head.ref,
-            tuple(self._subjects),
+            mark_risks(self._subjects, [agent.state for agent in self._old]),
             dict(self._unchanged),
             tuple(self._list_errors()),
             tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
@@ -318,6 +321,7 @@ class _ReviewBuilder:
         )
         if before and after and before.manifests and after.manifests:
             changes += self._compare_deployment(before, after)
+        changes += self._access.compare_agent(before, after)
         was_invalid = bool(before and before.is_inferred and before.state.state is LockState.FAILED)
         if was_invalid:
             # Without a configuration, nobody can exclude a broken example. Its manifests have been compared.

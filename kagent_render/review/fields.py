@@ -63,6 +63,8 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_CONTAINER}\.(resources\.(limits|requests)|imagePullPolicy)": _harmless,
     # A probe with `exec` runs a command, so it is not listed.
     rf"{_CONTAINER}\.\w+Probe\.(httpGet|tcpSocket|grpc|\w+Seconds|\w+Threshold)": _harmless,
+    # The roles and the annotations of the old and the new account are compared instead.
+    r"spec\.template\.spec\.serviceAccount(Name)?": _harmless,
     # Text for a model gives no access, unless a reviewer cannot see it.
     rf"{_AGENT}\.(description|systemMessage|systemPrompt)|spec\.model|prompt\..*": _text,
     # Hardening. The opposite changes match no rule, so they widen.
@@ -97,6 +99,7 @@ class FieldChange(NamedTuple):
 
     path: str
     effect: Effect
+    is_risky: bool = False
 
 
 def compare_fields(old: Any, new: Any, path: str = "") -> Iterator[FieldChange]:
@@ -104,17 +107,32 @@ def compare_fields(old: Any, new: Any, path: str = "") -> Iterator[FieldChange]:
     if old == new:
         return
     if (rule := _find_rule(path)) and (effect := rule(old, new)):
-        yield FieldChange(path, effect)
+        yield FieldChange(path, effect, is_risky=effect is Effect.WIDENS)
         return
     old_parts, new_parts = _split(old), _split(new)
     # An empty mapping can turn a feature on, so adding one is a change of its own.
     if old_parts is None or new_parts is None or not (old_parts or new_parts):
         is_empty_setting = not old and not new and path.endswith(("resources", "ecurityContext"))
-        yield FieldChange(path, Effect.NEUTRAL if is_empty_setting else Effect.WIDENS)
+        effect = Effect.NEUTRAL if is_empty_setting else Effect.WIDENS
+        yield FieldChange(path, effect, is_risky=not is_empty_setting and not _is_routine(path, old, new))
         return
     for key in {**old_parts, **new_parts}:
         step, _ = key
         yield from compare_fields(old_parts.get(key), new_parts.get(key), f"{path}{step}".lstrip("."))
+
+
+def _is_routine(path: str, old: Any, new: Any) -> bool:
+    """Return whether a widening change passes `--fail-on risk`: a new image tag, or a rotated Secret."""
+    if re.fullmatch(rf"{_CONTAINER}\.image", path):
+        return image_repository(str(old)) == image_repository(str(new))
+    return bool(
+        re.fullmatch(r"data\.\w*IMAGE_TAG|secretValues|spec\.encryptedData\..*", path) and old and new
+    )
+
+
+def image_repository(image: str) -> str:
+    """Return an image's name without its tag and digest."""
+    return re.sub(r":[^:/]*$", "", image.partition("@")[0])
 
 
 @cache

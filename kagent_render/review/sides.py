@@ -20,7 +20,7 @@ from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.sources.environments import CompiledObjects, is_same_object, list_used
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Source
-from kagent_render.sources.references import ANY, is_agent
+from kagent_render.sources.references import ANY, is_agent, is_installation
 
 
 @dataclass(eq=False)
@@ -54,6 +54,12 @@ class Side:
     def outermost(self) -> set[str]:
         """The labels of the sources that no other source deploys."""
         return {source.label for source in self.inventory.sources if source.parent is None}
+
+    @cached_property
+    def installation(self) -> list[Document]:
+        """The objects, such as kagent's controller, that affect all agents although none refers to them."""
+        objects = filter(is_installation, self.inventory.objects)
+        return [document for document in objects if not self.view.is_excluded(document.path)]
 
     def has_failed(self, source: Source) -> bool:
         """Return whether the other version's `source` exists here too, but could not be built."""

@@ -25,7 +25,7 @@ from tests.access.objects import (
     uses,
     workload,
 )
-from tests.inputs.repository import Repository
+from tests.inputs.repository import Repository, config
 from tests.running import run
 from tests.support import REPOSITORY
 
@@ -147,6 +147,15 @@ def test_approvals_and_shared_sub_agent(repo: Repository) -> None:
         agent(uses("k8s_get_resources"), name="reader"),
     ]
     assert abilities(repo, *team, *server(), ADMIN) == "read-secrets * delegated; change-cluster * approval"
+
+
+def test_sub_agent_outside_the_project(repo: Repository) -> None:
+    repo.write(
+        {"team/kagent-render.yaml": config(target="kagent/v0"), "team/agent.yaml": agent(calls("other"))}
+    )
+    (entry,) = show(repo, agent(uses("k8s_scale"), name="other"), *server(), ADMIN)["medic"]["abilities"]
+    assert entry["ability"] == "change-cluster"
+    assert "k8s_scale of cluster (all.yaml:" in entry["via"][0]
 
 
 def test_gateway_prefixes_tool_names(repo: Repository) -> None:

@@ -21,8 +21,8 @@ def test_each_step_runs_one_bundled_script() -> None:
         assert "uses" not in step
 
 
-def test_action_fails_on_widening_by_default() -> None:
-    assert METADATA["inputs"]["fail-on"]["default"] == "widening"
+def test_action_fails_on_risk_by_default() -> None:
+    assert METADATA["inputs"]["fail-on"]["default"] == "risk"
 
 
 def test_inputs_match_variables_that_scripts_read() -> None:

@@ -56,7 +56,7 @@ def create_project(root: Path, target: str = "ateapi/v1", binding: str = "") -> 
 def review(root: Path) -> list[dict[str, Any]]:
     assert run("render", cwd=root).status == 0
     subjects = run("diff", "HEAD", "-o", "json", cwd=root).json["agents"]
-    return [change for subject in subjects for change in subject["changes"]]
+    return [change for subject in subjects for change in subject["changes"] if not change["ability"]]
 
 
 def summarize(changes: list[dict[str, Any]]) -> set[tuple[str, str, str]]:

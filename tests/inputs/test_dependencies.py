@@ -116,7 +116,11 @@ SURROUNDINGS = {
     "infra/secret.yaml": external_secret("agents/openai"),
     "infra/web.yaml": workload("web"),
 }
-ADMIN = {"roleRef": {"name": "admin"}, "subjects": [{"kind": "ServiceAccount", "name": "orders"}]}
+ADMIN = {
+    "apiVersion": "rbac.authorization.k8s.io/v1",
+    "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+    "subjects": [{"kind": "ServiceAccount", "name": "orders"}],
+}
 UMBRELLA = {"name": "platform", "dependencies": [{"name": "kagent"}]}
 CHANGES: dict[str, tuple[dict[str, Any], str]] = {
     "GitRepository flux-system": (
@@ -149,7 +153,10 @@ CHANGES: dict[str, tuple[dict[str, Any], str]] = {
         "cmd: sh",
     ),
     "Deployment orders": ({"infra/orders.yaml": workload("orders")}, "--read-only"),
-    "RoleBinding admin": ({"b.yaml": resource("RoleBinding", "admin") | ADMIN}, "name: admin"),
+    "ServiceAccount shop/orders may now do everything in namespace shop": (
+        {"b.yaml": resource("RoleBinding", "admin") | ADMIN},
+        "b.yaml",
+    ),
     "ExternalSecret sync-openai": (
         {"infra/secret.yaml": external_secret("database/root")},
         "key: database/root",
@@ -216,8 +223,8 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
     ),
     "role for a group": (
         {"a.yaml": BINDING | {"subjects": [{"kind": "Group", "name": "system:serviceaccounts:shop"}]}},
-        "ClusterRoleBinding admin",
-        "name: admin",
+        "ServiceAccount shop/orders may now do everything in all namespaces",
+        "a.yaml",
     ),
     **{
         f"role for {name}": (
@@ -225,8 +232,8 @@ DEPLOYMENTS: dict[str, tuple[dict[str, Any], str, str]] = {
                 "a.yaml": BINDING
                 | {"subjects": [{"kind": "ServiceAccount", "name": name, "namespace": "shop"}]}
             },
-            "ClusterRoleBinding admin",
-            "name: admin",
+            f"ServiceAccount shop/{name} may now do everything in all namespaces",
+            "a.yaml",
         )
         for name in ("clerk", "orders")
     },

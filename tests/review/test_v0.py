@@ -296,7 +296,7 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     repo.render()
     result = repo.run("diff")
     assert [(it["name"], it["change"]) for it in result.json["agents"]] == [("clerk", "changed")]
-    assert [it.split()[0] for it in changes(result)] == ["builtinTools", "target"]
+    assert [it.split()[0] for it in changes(result)] == ["ability", "ability", "builtinTools", "target"]
 
 
 def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:

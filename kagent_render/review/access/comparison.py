@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache
 
-from kagent_render.compiler.output.layout import Owner
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.formats.document import Document
 from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.manifests.objects import is_foreign_agent
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.manifests.v0 import OLD_GROUP
 from kagent_render.review import topics
@@ -16,12 +18,13 @@ from kagent_render.review.access.powers import Account, describe_grant, list_dir
 from kagent_render.review.access.profiles import (
     CONTAINER,
     PROMPT,
+    Deployment,
     Finding,
     Profile,
     Profiler,
     list_model_secrets,
 )
-from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Permissions
+from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Permissions, list_subjects
 from kagent_render.review.access.report import (
     format_ability,
     format_names,
@@ -33,27 +36,74 @@ from kagent_render.review.access.report import (
 )
 from kagent_render.review.access.servers import CHART_DEFAULT
 from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.sides import AgentVersion, Side
+from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.review.topics import Effect, Topic
 
 
 class AccessComparison:
-    """Compares the agents of one project. A profiler is None if its version lacks the project."""
+    """Compares abilities and RBAC permissions between the base and the head."""
 
-    def __init__(self, base: Profiler | None, head: Profiler | None) -> None:
-        self._base = base
-        self._head = head
+    def __init__(self, base: Side, head: Side) -> None:
+        self._base, self._head = base, head
+        self._deployments = {side: Deployment(side.inventory.objects) for side in (base, head)}
+        self._profiler = cache(self._build_profiler)
+        self._has_same_surroundings = _list_surroundings(base) == _list_surroundings(head)
 
-    def find_changes(self, before: Owner | None, after: Owner | None) -> list[Change]:
-        """Return what an agent gains and loses. Its name is None in a version that lacks it."""
-        old = self._base.profile(before) if self._base and before else Profile()
-        new = self._head.profile(after) if self._head and after else Profile()
-        return [
+    def compare_agent(self, before: AgentVersion | None, after: AgentVersion | None) -> list[Change]:
+        """Return what an agent gains and loses. It is None in a version that lacks it."""
+        if not (after and after.manifests) or (before and self._is_unaffected(before, after)):
+            return []
+        # An agent that does not compile is compared field by field. kagent may run it all the same.
+        if after.state.prepared is None:
+            return self._compare_bindings(before.used, after.used) if before else []
+        old, new = self._profile(before), self._profile(after)
+        changes = [
             *_compare_abilities(old, new),
             *_compare_permissions(old, new),
             *_compare_logins(old, new),
             *_compare_classifications(old, new),
             *self._compare_trust(old, new),
         ]
+        if before and not isinstance(after.owner, PairRef):  # A PlatformAgent's profile has no accounts.
+            changes += self._compare_bindings(before.used, after.used)
+        return changes
+
+    def compare_installation(self) -> list[Change]:
+        """Return the permissions that kagent's controller gains and loses."""
+        return self._compare_bindings(self._base.installation, self._head.installation)
+
+    def _compare_bindings(self, before: Sequence[Document], after: Sequence[Document]) -> list[Change]:
+        """Compare the roles of every account that some objects lead to."""
+        old, new = Profile(), Profile()
+        for side, start, profile in ((self._base, before, old), (self._head, after, new)):
+            for binding in side.inventory.graph.follow(start):
+                for name in list_subjects(binding):
+                    account = Account(name, list(self._deployments[side].rbac.resolve(binding, name[0])))
+                    profile.add_accounts(str(account), [account])
+                    old.add_accounts(str(account), [])
+                    new.opaque.add(str(account))
+        return list(_compare_permissions(old, new))
+
+    def _build_profiler(self, side: Side, project: RootSnapshot) -> Profiler:
+        assert project.preparation is not None
+        other = self._head if side is self._base else self._base
+        return Profiler(project.root, project.preparation, self._deployments[side], self._deployments[other])
+
+    def _profile(self, agent: AgentVersion | None) -> Profile:
+        if agent is None or not agent.manifests or agent.project.preparation is None:
+            return Profile()
+        return self._profiler(agent.side, agent.project).profile(agent.owner)
+
+    def _is_unaffected(self, before: AgentVersion, after: AgentVersion) -> bool:
+        """Return whether nothing that a profile reads has changed. Building one is slow."""
+        if not (
+            self._has_same_surroundings and before.state.files and before.state.files == after.state.files
+        ):
+            return False
+        return (
+            self._profiler(before.side, before.project).pins == self._profiler(after.side, after.project).pins
+        )
 
     def _compare_trust(self, old: Profile, new: Profile) -> Iterator[Change]:
         for secret, place in sorted(new.secrets - old.secrets):
@@ -70,12 +120,21 @@ class AccessComparison:
     def _trusted(self) -> set[object]:
         """The images that the base already runs, and the places where it already sends each Secret."""
         trusted: set[object] = set()
-        if self._base:
-            for profile in map(self._base.profile, self._base.outcomes):
-                trusted.update(profile.secrets, profile.images)
-            for model in self._base.routes.find("", "ModelConfig"):
-                trusted.update(list_model_secrets(model) if model.ref.group == OLD_GROUP else ())
+        for profile in map(self._profile, self._base.list_agents()):
+            trusted.update(profile.secrets, profile.images)
+        for model in self._deployments[self._base].routes.find("", "ModelConfig"):
+            trusted.update(list_model_secrets(model) if model.ref.group == OLD_GROUP else ())
         return trusted
+
+
+def _list_surroundings(side: Side) -> list[object]:
+    """Return the objects that can affect an agent without being in its lock."""
+    objects: list[object] = []
+    for document in side.inventory.objects:
+        ref = document.ref
+        if ref.kind not in ("Agent", "AgentTemplate") or is_foreign_agent(ref.group, ref.kind):
+            objects.append((document.entrypoint, document.path, document.value))
+    return objects
 
 
 def _gain(topic: Topic, name: str, detail: str = "", *, is_risky: bool = True) -> Change:
@@ -155,8 +214,7 @@ def _list_grants(accounts: Iterable[Account]) -> list[Grant]:
 
 def _compare_abilities(old: Profile, new: Profile) -> Iterator[Change]:
     before, after = old.findings, new.findings
-    old_grants, new_grants = ([power.grant for _, power in side if power.grant] for side in (before, after))
-    gained = _find_uncovered(after, before, _Precedents(old_grants, new_grants))
+    gained = _find_uncovered(after, before, _Precedents(old.grants, new.grants))
     for findings in group_by_ability(gained):
         paths, summary = group_by_path(findings), format_ability(findings)
         detail = format_path(paths[0]) + (f"; and {len(paths) - 1} more" if paths[1:] else "")
@@ -165,7 +223,9 @@ def _compare_abilities(old: Profile, new: Profile) -> Iterator[Change]:
         yield replace(change, ability=summarize_ability(findings))
     # What seems lost may only have moved into the part that is now unknown.
     if not any(power.ability is Ability.UNKNOWN for _, power in gained):
-        for findings in group_by_ability(_find_uncovered(before, after, None)):
+        # An unknown ability is not lost by becoming known. Removing a tool is a change of its own.
+        known = [finding for finding in before if finding.power.ability is not Ability.UNKNOWN]
+        for findings in group_by_ability(_find_uncovered(known, after, None)):
             verb = "has fewer ways to" if _has_part(after, findings) else "can no longer"
             change = _loss(topics.ABILITY, f"{verb} {format_ability(findings)}")
             yield replace(change, ability=summarize_ability(findings))
@@ -195,7 +255,7 @@ def _subtract_grants(
             ):
                 held.add(other.permissions)
         if remainder := _subtract(grant.permissions, frozenset(held)):
-            remainders.append(replace(grant, permissions=remainder))
+            remainders.append(grant._replace(permissions=remainder))
     return remainders
 
 
@@ -204,11 +264,11 @@ def _compare_permissions(old: Profile, new: Profile) -> Iterator[Change]:
     for holder in sorted(old.accounts.keys() & new.accounts.keys()):
         before, after = _list_grants(old.accounts[holder]), _list_grants(new.accounts[holder])
         owner = format_names(sorted(set(map(str, new.accounts[holder]))))
-        if gained := _subtract_grants(after, before, _Precedents(before, after)):
-            # The abilities do not show what unknown code could do with a dangerous permission.
-            is_risky = holder in new.opaque and any(
-                any(list_direct_powers(grant, EVERYTHING)) for grant in gained
-            )
+        gained = _subtract_grants(after, before, _Precedents(before, after))
+        # The abilities do not show what unknown code could do, or what only one environment gains.
+        is_unexplained = holder in new.opaque or not gained
+        if gained := gained or _compare_switched_accounts(old.accounts[holder], new.accounts[holder]):
+            is_risky = is_unexplained and any(any(list_direct_powers(grant, EVERYTHING)) for grant in gained)
             detail = " → ".join(map(str, filter(None, (*describe_grant(gained[0]), gained[0].assumption))))
             lines = _format_grants(gained)
             change = _gain(
@@ -218,6 +278,16 @@ def _compare_permissions(old: Profile, new: Profile) -> Iterator[Change]:
             yield replace(change, patches=(patch,) if lines[1:] else ())
         if owner and (lost := _subtract_grants(before, after, None)):
             yield _loss(topics.PERMISSION, f"{owner} may no longer {_summarize(_format_grants(lost))}")
+
+
+def _compare_switched_accounts(old: Sequence[Account], new: Sequence[Account]) -> list[Grant]:
+    """Return what one copy of a workload gains by switching to an account that another copy already used."""
+    gained = []
+    for account in new:
+        previous = [earlier for earlier in old if earlier.place == account.place]
+        if previous and all(earlier.name != account.name for earlier in previous):
+            gained += _subtract_grants(account.grants, _list_grants(previous), None)
+    return gained
 
 
 def _summarize(lines: Sequence[str]) -> str:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
@@ -34,6 +34,10 @@ _WRITES_THAT_STORE_NOTHING: Final = parse_permissions(
 )
 _IN_POD: Final = (Ability.READ_SECRETS, Ability.RUN_CODE, Ability.SEND_DATA)
 _IN_CONTROL: Final = (*_IN_POD, Ability.CHANGE_CLUSTER)
+_TOTAL: Final = (ANY, "kube-system")
+"""Where an escalation gives the whole cluster. kube-system has the accounts of Kubernetes' controllers."""
+_HERE: Final = "(here)"
+"""Stands for any other namespace, so that a role is classified once for all its bindings."""
 
 
 class _Escalation(NamedTuple):
@@ -105,8 +109,7 @@ class Step(NamedTuple):
         return f"{self.text} ({posixpath.normpath(posixpath.join(self.root, position.path))}:{position.line})"
 
 
-@dataclass(frozen=True, slots=True)
-class Power:
+class Power(NamedTuple):
     """An ability that a tool gives to whoever can call it.
 
     Attributes:
@@ -137,16 +140,16 @@ def named_extent(owner: str, name: str = ANY) -> Permissions:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Account:
-    """A ServiceAccount and what it may do."""
+    """A ServiceAccount and what it may do. `place` is the file or build of the workload that uses it."""
 
     name: NamespacedName
     grants: Sequence[Grant]
+    place: str = ""
 
     def __str__(self) -> str:
         return f"ServiceAccount {'/'.join(self.name)}"
 
 
-@lru_cache(maxsize=4096)
 def _intersect(allowed: Permissions, requests: Permissions) -> Permissions:
     common = (permission.intersect(request) for permission in allowed for request in requests)
     return frozenset(filter(None, common))
@@ -169,29 +172,48 @@ def list_direct_powers(grant: Grant, requests: Permissions, *, escalates: bool =
 
     Set `escalates` if the model chooses the content of the requests, such as the manifest of a Pod.
     """
-    allowed, via = _intersect(grant.permissions, requests), describe_grant(grant)
-    writes = {
-        write for write in _intersect(allowed, _WRITES) if not write.is_within(_WRITES_THAT_STORE_NOTHING)
-    }
-    if writes:
-        yield Power(Ability.CHANGE_CLUSTER, grant.namespace, frozenset(writes), via, grant)
-    readable = _intersect(allowed, _SECRET_READS)
-    if names := {read.name for read in readable if escalates or read.verb != "patch"}:
-        extent = (
-            EVERYTHING if "" in names else frozenset(Permission("get", "", "secrets", name) for name in names)
+    via = describe_grant(grant)
+    for power in _classify(
+        grant.permissions, requests, escalates, grant.namespace if grant.namespace in _TOTAL else _HERE
+    ):
+        namespace = grant.namespace if power.namespace == _HERE else power.namespace
+        yield Power(power.ability, namespace, power.extent, via + power.via, grant, power.qualifier)
+
+
+@lru_cache(maxsize=4096)
+def _classify(permissions: Permissions, requests: Permissions, escalates: bool, scope: str) -> list[Power]:
+    allowed, powers = _intersect(permissions, requests), []
+    writes = _intersect(allowed, _WRITES)
+    if writes := frozenset(write for write in writes if not write.is_within(_WRITES_THAT_STORE_NOTHING)):
+        powers.append(Power(Ability.CHANGE_CLUSTER, scope, writes))
+
+    names = {read.name for read in _intersect(allowed, _SECRET_READS) if escalates or read.verb != "patch"}
+    if "" in names:
+        powers.append(Power(Ability.READ_SECRETS, scope))
+    elif names:
+        extent = frozenset(Permission("get", "", "secrets", name) for name in names)
+        powers.append(
+            Power(Ability.READ_SECRETS, scope, extent, qualifier=f"named {', '.join(sorted(names))}")
         )
-        qualifier = "" if "" in names else f"named {', '.join(sorted(names))}"
-        yield Power(Ability.READ_SECRETS, grant.namespace, extent, via, grant, qualifier)
+
     for escalation in _ESCALATIONS if escalates else ():
-        if (escalation.is_cluster_wide and grant.namespace != ANY) or not _intersect(
-            allowed, escalation.requests
-        ):
-            continue
-        # kube-system has the accounts of Kubernetes' controllers, which together may do anything.
-        is_total = grant.namespace in (ANY, "kube-system")
-        for ability in _IN_CONTROL if is_total else escalation.abilities:
-            namespace = "" if ability is Ability.SEND_DATA else ANY if is_total else grant.namespace
-            yield Power(ability, namespace, EVERYTHING, (*via, Step(escalation.text)), grant)
+        if (scope == ANY or not escalation.is_cluster_wide) and _intersect(allowed, escalation.requests):
+            abilities, reach = (_IN_CONTROL, ANY) if scope in _TOTAL else (escalation.abilities, scope)
+            for ability in abilities:
+                powers.append(
+                    Power(
+                        ability, "" if ability is Ability.SEND_DATA else reach, via=(Step(escalation.text),)
+                    )
+                )
+    return _drop_repeated(powers)
+
+
+def _drop_repeated(powers: Iterable[Power]) -> list[Power]:
+    """Keep only the first, and so the most direct, way in which a grant gives an ability."""
+    distinct: dict[object, Power] = {}
+    for power in powers:
+        distinct.setdefault((power.ability, power.namespace, power.extent, power.grant), power)
+    return list(distinct.values())
 
 
 class Cluster:
@@ -238,13 +260,11 @@ class Cluster:
                 continue
             visited.add(foothold.namespace)
             via = (*foothold.via, Step(f"an account in {foothold.namespace}"))
-            gained = [replace(power, via=via + power.via) for power in self._take_over(foothold.namespace)]
+            gained = [power._replace(via=via + power.via) for power in self._take_over(foothold.namespace)]
             footholds += _list_footholds(gained)
             powers += gained
-        distinct: dict[object, Power] = {}
-        for power in powers:
-            distinct.setdefault((power.ability, power.namespace, power.extent, power.grant), power)
-        return [replace(power, via=(Step(str(account)), *power.via)) for power in distinct.values()]
+        first = Step(str(account))
+        return [power._replace(via=(first, *power.via)) for power in _drop_repeated(powers)]
 
     def _list_powers_of_namespace(self, namespace: str) -> list[Power]:
         distinct: dict[object, Power] = {}

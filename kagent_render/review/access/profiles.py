@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from functools import cache, partial
+from functools import cache, cached_property
 from typing import Final, NamedTuple
 
-from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.model import FieldPath, PairRef
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.bundle import McpTool
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.targets.boundary import CompiledBoundary
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent
+from kagent_render.compiler.v0.agents import Member, Use, V0Agent, compile_agents
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import SecretKeyRef, Variant
@@ -25,9 +24,10 @@ from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.access.catalog import KAGENT_TOOLS
 from kagent_render.review.access.powers import Account, Cluster, Power, Step, named_extent
-from kagent_render.review.access.rbac import ANY, EVERYTHING, Rbac
+from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Rbac
 from kagent_render.review.access.servers import CHART_SERVER, Server, normalize_address
 from kagent_render.review.facts import tool_approvals
+from kagent_render.review.fields import image_repository
 from kagent_render.review.v0 import list_approvals, read_model
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.routes import Routes
@@ -88,6 +88,14 @@ class Profile:
         return [Finding(tool, power) for tool in self.tools for power in tool.powers]
 
     @property
+    def grants(self) -> list[Grant]:
+        """The grants of its accounts, and of those that it can take over."""
+        grants = [power.grant for _, power in self.findings if power.grant]
+        for accounts in self.accounts.values():
+            grants += (grant for account in accounts for grant in account.grants)
+        return list(dict.fromkeys(grants))
+
+    @property
     def dead_ends(self) -> list[str]:
         """The Services at which the routes to its servers end early."""
         return sorted({name for tool in self.tools if tool.server for name in tool.server.dead_ends})
@@ -121,6 +129,12 @@ class Deployment:
     def __init__(self, objects: Sequence[Document]) -> None:
         self.routes = Routes(objects)
         self.rbac = Rbac(objects)
+        self._objects = objects
+
+    @cached_property
+    def v0_agents(self) -> list[V0Agent]:
+        """All kagent 0.x agents. A project's agents can call those of a chart or of another project."""
+        return compile_agents(self._objects)
 
 
 class Profiler:
@@ -133,7 +147,9 @@ class Profiler:
         self.routes = deployment.routes
         self.profile = cache(self._build_profile)
         self.pins = read_pins(root.files).by_server
-        self._step = partial(Step, root=root.repo_path)
+        self._root = root.repo_path
+        self._deployment = deployment
+        self._foreign: set[Document] = set()
         self._cluster = Cluster(deployment.rbac, (other or deployment).rbac)
         self._members = {agent.document: agent.members[0] for agent in preparation.v0_agents}
         self._find_server = cache(self._build_server)
@@ -143,6 +159,9 @@ class Profiler:
             for found in self.routes.find("", "ConfigMap")
         )
         self._default_accounts = sorted({str(name) for name in settings if name})
+
+    def _step(self, text: str, document: Document | None = None, at: FieldPath = ()) -> Step:
+        return Step(text, document, at, "" if document in self._foreign else self._root)
 
     def _build_profile(self, owner: Owner) -> Profile:
         profile = Profile()
@@ -269,14 +288,24 @@ class Profiler:
                 continue
             path = f"{member.path}/{use.name}".lstrip("/")
             called = [self._members[found] for found in use.definitions if found in self._members]
+            called = called or self._find_foreign_agents(use)
             if not called or not all(child.document for child in called):
-                reason = self._step(f"{use.label} is invalid or not in the project", document, use.field)
+                reason = self._step(f"{use.label} is invalid or not in the repository", document, use.field)
                 profile.add_unknown(path, reason, "correct it, or save a copy of it in .kagent/external/")
             for child in called:
                 if child.document in (*callers, document):
                     reason = self._step(f"{use.label} is part of a cycle", document, use.field)
                     profile.add_unknown(path, reason, "remove one of the calls")
                 self._add_v0_agent(profile, replace(child, path=path), (*callers, document), seen)
+
+    def _find_foreign_agents(self, use: Use) -> list[Member]:
+        members = []
+        for agent in self._deployment.v0_agents:
+            ref = agent.document.ref
+            if (ref.kind, f"{ref.namespace}/{ref.name}") == (use.kind, _qualify(use)):
+                self._foreign.add(agent.document)
+                members.append(agent.members[0])
+        return members
 
     def _add_v0_binding(self, profile: Profile, member: Member, use: Use) -> Server:
         namespace, _, name = _qualify(use).partition("/")
@@ -378,11 +407,6 @@ def _read_url(server: Document) -> str:
 
 def _qualify(use: Use) -> str:
     return use.name if "/" in use.name else f"{use.referrer.ref.namespace}/{use.name}"
-
-
-def image_repository(image: str) -> str:
-    """Return an image's name without its tag and digest."""
-    return re.sub(r":[^:/]*$", "", image.partition("@")[0])
 
 
 def _name_secret(namespace: str | None, name: str, key: object) -> str:

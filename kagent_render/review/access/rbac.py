@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Container, Iterable, Iterator, Mapping
 from functools import cache
 from importlib import resources
 from itertools import product
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.sources.routes import NamespacedName, matches_selector, may_be_same
+from kagent_render.sources.routes import NamespacedName, matches_selector
+
+_T = TypeVar("_T")
 
 ANY: Final = "*"
 URL_GROUP: Final = "(URL)"
@@ -83,8 +84,7 @@ def parse_permissions(*rules: str) -> Permissions:
     return frozenset(permissions)
 
 
-@dataclass(frozen=True, slots=True)
-class Grant:
+class Grant(NamedTuple):
     """The permissions that one binding gives through one role.
 
     Attributes:
@@ -106,45 +106,46 @@ class Rbac:
     """The roles and bindings among the deployed `objects`, plus Kubernetes' built-in roles."""
 
     def __init__(self, objects: Iterable[Document]) -> None:
-        self._objects: defaultdict[tuple[str, str], list[Document]] = defaultdict(list)
+        self._objects: defaultdict[tuple[str, str], dict[str, list[Document]]] = defaultdict(dict)
         self._cluster_roles: list[Document] = []
-        # Maps an account's name to each binding for it, with the account's namespace. `*` is a group.
-        self._bindings: defaultdict[str, list[tuple[str, Document]]] = defaultdict(list)
+        # The bindings for each namespace and name of an account. A group has the name `*`.
+        self._bindings: defaultdict[str, dict[str, list[Document]]] = defaultdict(dict)
         self._read_rules = cache(_read_rules)
         self._aggregate = cache(self._list_aggregated)
         for document in (*objects, *_load_built_in_roles()):
             ref = document.ref
             if ref.kind not in _KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
                 continue
-            self._objects[ref.kind, ref.name or ""].append(document)
+            self._objects[ref.kind, ref.name or ""].setdefault(_namespace_key(ref.namespace), []).append(
+                document
+            )
             if ref.kind == "ClusterRole":
                 self._cluster_roles.append(document)
-            for namespace, name in _list_subjects(document):
-                self._bindings[name].append((namespace, document))
+            for namespace, name in list_subjects(document):
+                self._bindings[_namespace_key(namespace)].setdefault(name, []).append(document)
 
     def mentions(self, account: NamespacedName) -> bool:
         """Return whether a ServiceAccount is defined, or is named by a binding."""
         namespace, name = account
-        is_bound = any(may_be_same(namespace, bound) for bound, _ in self._bindings.get(name, ()))
+        is_bound = any(name in by_name for by_name in _select(self._bindings, namespace))
         return is_bound or bool(self._find("ServiceAccount", name, namespace))
 
     def list_grants(self, account: NamespacedName) -> list[Grant]:
         """Return what a ServiceAccount may do. The name `*` stands for all accounts of the namespace."""
         namespace, name = account
         grants: list[Grant] = []
-        for subject in self._bindings if name == ANY else (name, ANY):
-            for bound_namespace, binding in self._bindings.get(subject, ()):
-                if may_be_same(namespace, bound_namespace):
-                    grants += self._resolve(binding, namespace)
+        for by_name in _select(self._bindings, namespace):
+            for subject in by_name if name == ANY else (name, ANY):
+                for binding in by_name.get(subject, ()):
+                    grants += self.resolve(binding, namespace)
         return grants
 
     def _find(self, kind: str, name: str, namespace: str | None) -> list[Document]:
-        named = self._objects.get((kind, name), [])
-        if kind.startswith("Cluster"):
-            return named
-        return [document for document in named if may_be_same(document.ref.namespace, namespace)]
+        groups = _select(self._objects[kind, name], None if kind.startswith("Cluster") else namespace)
+        return [document for group in groups for document in group]
 
-    def _resolve(self, binding: Document, default_namespace: str) -> Iterator[Grant]:
+    def resolve(self, binding: Document, default_namespace: str) -> Iterator[Grant]:
+        """Yield what a binding grants. A RoleBinding without a namespace gets `default_namespace`."""
         ref = binding.ref
         namespace = ANY if ref.kind == "ClusterRoleBinding" else ref.namespace or default_namespace or ANY
         kind, name = (str(get_field(binding.value, "roleRef", key)) for key in ("kind", "name"))
@@ -168,6 +169,16 @@ class Rbac:
         return [role for role in roles if role.value.get("rules") or not role.value.get("aggregationRule")]
 
 
+def _namespace_key(namespace: str | None) -> str:
+    """Return "" for a namespace that could be any, because it is missing or is a Flux variable."""
+    return "" if namespace is None or "${" in namespace else namespace
+
+
+def _select(by_namespace: Mapping[str, _T], namespace: str | None) -> list[_T]:
+    key = _namespace_key(namespace)
+    return [by_namespace[found] for found in ((key, "") if key else by_namespace) if found in by_namespace]
+
+
 @cache
 def _load_built_in_roles() -> list[Document]:
     """Return the built-in roles. Their `path` is empty."""
@@ -175,7 +186,7 @@ def _load_built_in_roles() -> list[Document]:
     return [Document("", role.value, role.locator) for role in read_yaml(data)]
 
 
-def _list_subjects(binding: Document) -> Iterator[NamespacedName]:
+def list_subjects(binding: Document) -> Iterator[NamespacedName]:
     """Yield the accounts that a binding applies to. An empty namespace and the name `*` match all."""
     for subject in get_list(binding.value, "subjects"):
         match get_field(subject, "kind"), str(get_field(subject, "name")).split(":"):

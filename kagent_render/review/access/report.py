@@ -142,13 +142,13 @@ def summarize_ability(findings: Sequence[Finding]) -> dict[str, Any]:
 
 def _is_delegated(finding: Finding, profile: Profile) -> bool:
     """Return whether a sub-agent has an ability that the agent's own tools do not give as freely."""
-    for tool in profile.tools if finding.tool.member else ():
+    for tool in profile.tools:
         if tool.member or (tool.needs_approval and not finding.tool.needs_approval):
             continue
         for power in tool.powers:
             if power.ability is finding.power.ability and power.namespace in (finding.power.namespace, ANY):
                 return False
-    return bool(finding.tool.member)
+    return True
 
 
 def describe_abilities(
@@ -161,7 +161,9 @@ def describe_abilities(
         abilities.append(
             {
                 **summarize_ability(findings),
-                "delegated": any(_is_delegated(finding, profile) for finding in findings),
+                "delegated": any(
+                    _is_delegated(finding, profile) for finding in findings if finding.tool.member
+                ),
                 "summary": format_ability(findings),
                 "via": list(map(format_path, paths)),
                 "fixes": [_suggest_fix(path, written_servers) for path in paths],

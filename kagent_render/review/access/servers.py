@@ -61,11 +61,12 @@ class Server:
             self._add_workload(workload, account, programs, sends_token)
         for namespace, name in route.dead_ends:
             self.dead_ends.append(f"{namespace}/{name}")
+            # Charts give a Service and its account the same name, and Git may bind roles to that.
             if name.endswith(KAGENT_TOOLS) or self.name == CHART_SERVER:
-                # The chart gives its Service and its account the same name.
                 self.accounts.append(self._cluster.find_account((namespace, name), assumption=CHART_DEFAULT))
                 self.programs.append((configure(KAGENT_TOOLS, {}), self.accounts[-1]))
             else:
+                self.accounts.append(self._cluster.find_account((namespace, name), is_generated=True))
                 self.gaps.append(
                     Step(f"the path ends at {namespace}/{name}, whose workload is not in the repository")
                 )
@@ -89,12 +90,14 @@ class Server:
             is_generated=ref.kind == "MCPServer" and name[1] in (ref.name, f"{ref.name}-sa"),
             assumption="the server uses a kubeconfig or the caller's token" if has_other_login else "",
         )
-        self.accounts.append(account)
+        self.accounts.append(Account(name, account.grants, workload.entrypoint or workload.path))
         self.programs += ((program, account) for program in programs)
         if not programs:
-            self.gaps.append(
-                Step(f"the catalog lacks the program of {ref.kind} {ref.name}", workload, ("kind",))
-            )
+            text = f"{ref.kind} {ref.name} runs an unknown program"
+            powers = self._apply(ToolEffect(EVERYTHING, escalates=True), account)
+            if allowed := sorted({power.ability for power in powers if not power.assumption}):
+                text += f" as {account}, whose roles allow {', '.join(allowed)}"
+            self.gaps.append(Step(text, workload, ("kind",)))
 
     def list_tools(self) -> list[str]:
         """Return the names of all tools. `*` stands for those whose names are unknown."""

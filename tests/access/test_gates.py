@@ -1,0 +1,200 @@
+"""What `diff` says about abilities, and which gates fail."""
+
+import pytest
+
+from tests.access.objects import (
+    ADMIN,
+    RBAC,
+    SKILL,
+    TOOLS_IMAGE,
+    Json,
+    agent,
+    binding,
+    calls,
+    grant,
+    manifest,
+    model,
+    pin,
+    remote,
+    role,
+    rule,
+    server,
+    to_yaml,
+    uses,
+    workload,
+)
+from tests.inputs.repository import Repository
+
+VIEW = binding("reader", "view")
+EVENTS, READER, DELETER = (
+    agent(uses(f"k8s_{name}")) for name in ("get_events", "get_resources", "delete_resource")
+)
+SECRETS = rule("get list", "secrets")
+OTHER_SERVER = server(image="example.com/other:1")
+CHART_READER = agent(uses("k8s_get_resources", server="kagent-tool-server"))
+
+
+def login(name: str) -> list[Json]:
+    return [{"name": "X-Token", "valueFrom": {"type": "Secret", "name": name, "key": "token"}}]
+
+
+def files(**objects: Json | list[Json]) -> dict[str, str]:
+    return {
+        f"{name}.yaml": to_yaml(value if isinstance(value, list) else [value])
+        for name, value in objects.items()
+    }
+
+
+def review(repo: Repository, base: Json, edit: Json) -> str:
+    """Return `risky`, or else the strongest effect on an agent."""
+    repo.write(files(agent=READER, model=model(), server=server(), roles=ADMIN) | base)
+    repo.commit()
+    repo.write(edit)
+    result = repo.run("diff", "--fail-on", "risk")
+    assert (result.errors, result.status) == ([], result.json["risky"])
+    effects = {subject["effect"] for subject in result.json["agents"]}
+    assert result.json["widens"] == ("widens" in effects)
+    return (
+        "risky"
+        if result.status
+        else next((name for name in ("widens", "narrows") if name in effects), "neutral")
+    )
+
+
+RISKY = {
+    "tool that reads Secrets": (files(agent=EVENTS), files(agent=READER)),
+    "approval removed": (
+        files(agent=agent(uses("k8s_get_resources", "k8s_get_resources"))),
+        files(agent=READER),
+    ),
+    "stronger role": (files(roles=VIEW), files(roles=ADMIN)),
+    "first binding": (files(roles=[], server=[remote(), *workload()]), files(roles=ADMIN)),
+    "missing role": (files(roles=VIEW), files(roles=binding("reader", "elsewhere"))),
+    "missing role replaced": (files(roles=binding("admin", "elsewhere")), files(roles=ADMIN)),
+    "one more namespace": (files(roles=grant("shop/a", SECRETS)), files(more=grant("bank/a", SECRETS))),
+    "names dropped": (
+        files(roles=grant("a", SECRETS | {"resourceNames": ["db"]})),
+        files(roles=grant("a", SECRETS)),
+    ),
+    "more to delete": (
+        files(agent=DELETER, roles=grant("a", rule("delete", "pods"))),
+        files(roles=grant("a", rule("delete", "pods namespaces"))),
+    ),
+    "aggregation for an unknown tool": (
+        files(roles=VIEW, server=OTHER_SERVER),
+        files(more=role("more", SECRETS, labels={f"{RBAC}/aggregate-to-view": "true"})),
+    ),
+    "group": (
+        files(roles=VIEW),
+        files(more=binding("all", "edit", subject={"kind": "Group", "name": "system:serviceaccounts:ops"})),
+    ),
+    "role for the assumed account": (
+        files(agent=CHART_READER),
+        files(more=binding("more", "cluster-admin", "ops/kagent-tools")),
+    ),
+    "production gets staging's role": (files(prod=binding("admin", "view")), files(prod=ADMIN)),
+    "environments swap roles": (
+        files(prod=binding("admin", "view")),
+        files(prod=ADMIN, roles=binding("admin", "view")),
+    ),
+    "production takes staging's account": (files(prod=workload(account="default")), files(prod=workload())),
+    "role of an invalid agent": (
+        files(agent=agent(uses("shell"), systemMessage=[]), roles=VIEW),
+        files(roles=ADMIN),
+    ),
+    "role of a server outside Git": (files(server=remote(), roles=VIEW), files(roles=ADMIN)),
+    "read-only flag removed": (
+        files(agent=DELETER, server=server(args=["--read-only"])),
+        files(server=server()),
+    ),
+    "stronger sub-agent": (
+        files(front=agent(name="front")),
+        files(front=agent(calls("medic"), name="front")),
+    ),
+    "second unknown tool": (files(agent=agent(uses("one"))), files(agent=agent(uses("one two")))),
+    "stronger login": (
+        files(
+            agent=agent(
+                uses("find sql", headersFrom=login("reader")), uses("note", headersFrom=login("admin"))
+            )
+        ),
+        files(
+            agent=agent(
+                uses("find", headersFrom=login("reader")), uses("note sql", headersFrom=login("admin"))
+            )
+        ),
+    ),
+    "key in the prompt": (
+        files(agent=agent()),
+        files(
+            agent=agent(
+                systemMessage=None, systemMessageFrom={"type": "Secret", "name": "openai", "key": "key"}
+            )
+        ),
+    ),
+    "key to a new host": ({}, files(model=model(openAI={"baseUrl": "https://example.net/v1"}))),
+    "server image": ({}, files(server=server(image="example.net/kagent-dev/kagent/tools:0.2.1"))),
+    "skill": (files(agent=agent()), files(agent=agent(spec=SKILL))),
+    "hidden text": (files(agent=agent()), files(agent=agent(systemMessage="Help.\U000e0041"))),
+    "unknown field": (files(agent=agent()), files(agent=agent(future=True))),
+    "unknown field of a server": ({}, files(server=server(future=True))),
+    "new agent with a proxy": (
+        {},
+        files(new=agent(name="new", deployment={"env": [{"name": "HTTPS_PROXY", "value": "a.example"}]})),
+    ),
+    "classification": (pin(k8s_get_resources={}), pin(k8s_get_resources={"abilities": []})),
+    "unreviewed file": (
+        files(agent=EVENTS),
+        {"main.tf": 'resource "helm_release" "kagent" {}\n', **files(agent=agent(uses("k8s_get_pod_logs")))},
+    ),
+}
+WIDENING = {
+    "harmless tool": (files(agent=agent()), files(agent=EVENTS)),
+    "approved tool": (files(agent=EVENTS), files(agent=agent(uses("k8s_get_events shell", "shell")))),
+    "same ability again": ({}, files(agent=agent(uses("k8s_get_resources k8s_get_resource_yaml")))),
+    "harmless permission": (files(roles=VIEW), files(more=grant("nodes", rule("list", "nodes")))),
+    "permission that no tool uses": (files(agent=EVENTS, roles=VIEW), files(roles=ADMIN)),
+    "permission of the agent's Pod": ({}, files(more=binding("own", "view", "ops/medic"))),
+    "harmless new agent": ({}, files(new=agent(uses("k8s_get_events"), name="new"))),
+    "first agent": (files(agent=[]), files(agent=EVENTS)),
+    "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
+}
+NARROWING = {
+    "renamed weaker role": ({}, files(roles=[], other=grant("new", rule("get", "pods")))),
+    "fewer namespaces": ({}, files(roles=binding("shop/admin", "admin"))),
+    "fewer verbs": (files(roles=grant("a", SECRETS)), files(roles=grant("b", rule("get", "secrets")))),
+    "last binding": (files(roles=VIEW, server=[remote(), *workload()]), files(roles=[])),
+    "weaker account": (
+        {},
+        files(
+            server=[remote(), manifest("ServiceAccount", "ops/weak"), *workload(account="weak")],
+            more=binding("weak", "view", "ops/weak"),
+        ),
+    ),
+    "approval": ({}, files(agent=agent(uses("k8s_get_resources", "k8s_get_resources")))),
+    "read-only flag": (files(agent=DELETER), files(server=server(args=["--read-only"]))),
+    "removed agent": ({}, files(agent=[])),
+}
+NEUTRAL = {
+    "renamed role": (files(roles=grant("a", SECRETS)), files(roles=[], moved=grant("b", SECRETS))),
+    "split role": (
+        files(roles=grant("a", SECRETS)),
+        files(roles=[*grant("b", rule("get", "secrets")), *grant("c", rule("list", "secrets"))]),
+    ),
+    "other account": (files(roles=VIEW), files(more=binding("ci", "cluster-admin", "shop/ci"))),
+    "first pin": (files(agent=agent(uses("tidy"))), pin(tidy={})),
+}
+CASES = {"risky": RISKY, "widens": WIDENING, "narrows": NARROWING, "neutral": NEUTRAL}
+
+
+@pytest.mark.parametrize(("expected", "name"), [(result, name) for result in CASES for name in CASES[result]])
+def test_gates(repo: Repository, expected: str, name: str) -> None:
+    assert review(repo, *CASES[expected][name]) == expected
+
+
+def test_gain_has_its_scope_and_path(repo: Repository) -> None:
+    review(repo, *RISKY["one more namespace"])
+    (change,) = (change for change in repo.run("diff").json["agents"][0]["changes"] if change["ability"])
+    assert (change["ability"]["ability"], change["ability"]["namespaces"]) == ("read-secrets", ["bank"])
+    line = (repo.path / "more.yaml").read_text().splitlines().index("roleRef:") + 1
+    assert f"more.yaml:{line})" in change["detail"]
