@@ -79,8 +79,9 @@ class OwnRepository:
     def branch_contains(self, branch: str, commit: str) -> bool | None:
         """Return whether a branch or tag contains a commit, or None if this clone lacks the history."""
         refs = self._branch_refs(branch) or self._git("tag", "--list", "--", branch).split()
-        if any(self._git("merge-base", "--", commit, ref) == commit for ref in refs):
-            return True
+        ancestors = [self._git("merge-base", "--", commit, ref) for ref in refs]
+        if any(ancestors):
+            return commit in ancestors
         return False if refs and self._git("rev-parse", "--is-shallow-repository") == "false" else None
 
     def has_uncommitted(self, directory: str) -> bool:
@@ -98,7 +99,10 @@ class OwnRepository:
         publishable = set()
         for line in listing.split("\0"):
             state, _, path = line.partition(" ")
-            if state != "?" or "/." not in f"/{path.removeprefix(directory)}":
+            is_hidden = "/." in f"/{path.removeprefix(directory)}"
+            # A repository that calls itself a skill must not collect the files that the user keeps in it.
+            is_stray = not directory and not path.startswith("skills/")
+            if state != "?" or not (is_hidden or is_stray):
                 publishable.add(path)
         return paths & publishable
 

@@ -52,8 +52,8 @@ class ToolServer:
     tool_lists: tuple[tuple[str, ...], ...] = ()
 
     def is_tool_used(self, name: str) -> bool:
-        """Return whether some agent gets the tool, if the server offers it."""
-        return any(name in names or not names for names in self.tool_lists)
+        """Return whether some agent gets the tool, if the server offers it. True if no binding is known."""
+        return not self.tool_lists or any(name in names or not names for names in self.tool_lists)
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

@@ -248,14 +248,16 @@ def check_followed_branches(root: Root, preparation: Preparation) -> Iterator[Di
         if is_contained := contains(branch, origin.commit):
             continue
         problem, severity = f"`{branch}` does not contain it", Severity.WARNING
+        remedy = "run `kagent-render upgrade`" if field[-1] == "commit" else "pin a commit"
+        hint = f"merge with a merge commit; after a squash or rebase, {remedy} on `{branch}`"
         if is_contained is None:
             problem, severity = f"this clone lacks the history to find it in `{branch}`", Severity.INFO
-        remedy = "run `kagent-render upgrade`" if field[-1] == "commit" else "pin a commit"
+            hint = "check again in a full clone"
         yield document.diagnostic(
             Reason.SKILL_COMMIT_NOT_MERGED,
             field,
             f"kagent clones this commit, but {problem}",
-            hint=f"merge with a merge commit; after a squash or rebase, {remedy} on `{branch}`",
+            hint=hint,
             severity=severity,
         )
 

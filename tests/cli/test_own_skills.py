@@ -115,6 +115,7 @@ def test_shallow_clone_of_a_squash_merge_needs_no_server(
 
 @pytest.mark.parametrize("project", ["kagent/v1"], indirect=True)
 def test_commit_that_the_cluster_clones_must_be_on_the_branch(project: Path) -> None:
+    (project / ".git/shallow").write_text(git(project, "rev-parse", "HEAD").strip() + "\n")
     _pin_on_a_branch(project, "First", "Second")
     _squash(project)
     assert _reasons(project) == ["SkillCommitNotMerged"]
@@ -161,3 +162,12 @@ def test_hint_names_the_working_form(tmp_path: Path, field: str, hint: str) -> N
     run("init", cwd=tmp_path)
     edit(tmp_path / "agents/assistant.yaml", "  systemPrompt:", f"  {field}\n  systemPrompt:")
     assert hint in run("check", cwd=tmp_path).err
+
+
+def test_skill_at_the_top_has_only_tracked_files(project: Path) -> None:
+    git(project, "mv", _SKILL, ".")
+    edit(project / "agents/assistant.yaml", "      path: skills/triage\n", "")
+    (project / "my-keys.txt").touch()
+    plan = Project.open(project).preview()
+    (files,) = plan.skills(plan.pairs[0]).values()
+    assert (files.exists("SKILL.md"), files.exists("my-keys.txt")) == (True, False)
