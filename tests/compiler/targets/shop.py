@@ -66,4 +66,6 @@ def write_shop(root: Path, *layers: Overrides, target: str = "kagent/v1") -> Pat
             "spec": spec(name, fields),
         }
         (root / f"{name}.yaml").write_text(yaml.safe_dump(manifest))
+    if "child" not in repr(layers):  # A template that nothing uses gets a warning.
+        (root / "child.yaml").unlink()
     return root
