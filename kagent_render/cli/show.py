@@ -166,7 +166,7 @@ def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterato
         state = "" if agent["valid"] else f"  {style.bad('✗ does not compile')}"
         yield f"{style.bold(printable(agent['id']))}{kind}{state}"
         for ability in agent["abilities"]:
-            yield from _format_ability(ability, style) if ability["via"] else ()
+            yield from _format_ability(ability, style) if "via" in ability else ()
         if "members" in agent:
             yield from _format_agent(agent, style, verbose)
         elif "plugins" in agent:

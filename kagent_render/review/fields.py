@@ -42,7 +42,13 @@ def _is_subset(part: Any, whole: Any) -> bool:
 
 def _adds_only_read_only(old: Any, new: Any) -> bool:
     def others(arguments: Any) -> list[Any]:
-        return [word for word in as_list(arguments) if word not in ("--read-only", "--disable-destructive")]
+        return [word for word in as_list(arguments) if not re.fullmatch(restrictions, str(word))]
+
+    # kagent-tools enables all its providers unless `--tools` lists some.
+    restrictions = "--read-only(=true)?|--disable-destructive"
+    restrictions += (
+        "" if "--tools" in str(old) else r"|--tools=((k8s|helm|istio|argo|cilium|prometheus|utils),?)+"
+    )
 
     return others(old) == others(new) and _is_subset(old, new)
 

@@ -68,6 +68,7 @@ def abilities(repo: Repository, *objects: Json) -> str:
         ("shell", grant("a", rule("impersonate", "groups")), EVERYTHING),
         ("shell", grant("shop/a", rule("impersonate", "groups")), "run-code ops; send-data"),
         ("prometheus_query_tool", [], "send-data"),
+        ("cilium_delete_service", grant("a", rule("create", "pods/exec")), "change-cluster *"),
         ("k8s_new_tool", [], "unknown"),
     ],
 )

@@ -23,6 +23,7 @@ from tests.access.objects import (
     uses,
     workload,
 )
+from tests.compiler.targets.shop import write_shop
 from tests.inputs.repository import Repository
 
 VIEW = binding("reader", "view")
@@ -43,6 +44,14 @@ def files(**objects: Json | list[Json]) -> dict[str, str]:
         f"{name}.yaml": to_yaml(value if isinstance(value, list) else [value])
         for name, value in objects.items()
     }
+
+
+def kmcp(image: str) -> dict[str, str]:
+    tool = {"type": "McpServer", "mcpServer": {"kind": "MCPServer", "name": "tools", "toolNames": ["shell"]}}
+    spec = {"deployment": {"image": image}}
+    return files(
+        agent=agent(tool), server=manifest("MCPServer", "ops/tools", "kagent.dev/v1alpha1", spec=spec)
+    )
 
 
 def review(repo: Repository, base: Json, edit: Json) -> str:
@@ -133,6 +142,15 @@ RISKY = {
         ),
     ),
     "key to a new host": ({}, files(model=model(openAI={"baseUrl": "https://example.net/v1"}))),
+    "model without a key moves": (
+        files(model=model(apiKeySecret=None)),
+        files(model=model(apiKeySecret=None, openAI={"baseUrl": "https://example.net"})),
+    ),
+    "skill from another repository": (
+        files(agent=agent(spec=SKILL)),
+        files(agent=agent(spec={"skills": {"gitRefs": [{"url": "https://example.net/a.git"}]}})),
+    ),
+    "kmcp image": (kmcp(TOOLS_IMAGE), kmcp("example.net/kagent-tools:0.2.1")),
     "server image": ({}, files(server=server(image="example.net/kagent-dev/kagent/tools:0.2.1"))),
     "skill": (files(agent=agent()), files(agent=agent(spec=SKILL))),
     "hidden text": (files(agent=agent()), files(agent=agent(systemMessage="Help.\U000e0041"))),
@@ -156,6 +174,7 @@ WIDENING = {
     "permission that no tool uses": (files(agent=EVENTS, roles=VIEW), files(roles=ADMIN)),
     "permission of the agent's Pod": ({}, files(more=binding("own", "view", "ops/medic"))),
     "harmless new agent": ({}, files(new=agent(uses("k8s_get_events"), name="new"))),
+    "kmcp image tag": (kmcp("example.com/a:1"), kmcp("example.com/a:2")),
     "first agent": (files(agent=[]), files(agent=EVENTS)),
     "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
 }
@@ -173,6 +192,7 @@ NARROWING = {
     ),
     "approval": ({}, files(agent=agent(uses("k8s_get_resources", "k8s_get_resources")))),
     "read-only flag": (files(agent=DELETER), files(server=server(args=["--read-only"]))),
+    "fewer providers": ({}, files(server=server(args=["--tools=helm"]))),
     "removed agent": ({}, files(agent=[])),
 }
 NEUTRAL = {
@@ -198,3 +218,16 @@ def test_gain_has_its_scope_and_path(repo: Repository) -> None:
     assert (change["ability"]["ability"], change["ability"]["namespaces"]) == ("read-secrets", ["bank"])
     line = (repo.path / "more.yaml").read_text().splitlines().index("roleRef:") + 1
     assert f"more.yaml:{line})" in change["detail"]
+
+
+@pytest.mark.parametrize(("target", "is_risky"), [("ateapi/v1", False), ("kagent/v1", True)])
+def test_new_agent_without_tools_is_risky_only_with_a_shell(
+    repo: Repository, target: str, is_risky: bool
+) -> None:
+    write_shop(repo.path, {}, target=target)
+    repo.render()
+    repo.commit()
+    repo.write({"second-agent.yaml": (repo.path / "clerk.yaml").read_text().replace("clerk", "porter")})
+    repo.render()
+    result = repo.run("diff").json
+    assert (result["widens"], result["risky"]) == (True, is_risky)

@@ -114,7 +114,7 @@ class AccessComparison:
         for image in sorted(new.images - old.images):
             # A new agent may share the image of an existing one, but a swap hands this agent's Secrets to it.
             if old.images or image not in self._trusted:
-                yield _gain(topics.ABILITY, f"now runs an image from {image}")
+                yield _gain(topics.ABILITY, f"now runs code from {image}")
 
     @cached_property
     def _trusted(self) -> set[object]:

@@ -29,9 +29,8 @@ from kagent_render.sources.routes import NamespacedName
 # The response to an empty patch contains the whole object.
 _SECRET_READS: Final = parse_permissions("get,list,watch,patch secrets")
 _WRITES: Final = parse_permissions("create,update,patch,delete,deletecollection *.*")
-_WRITES_THAT_STORE_NOTHING: Final = parse_permissions(
-    "* *.authentication.k8s.io *.authorization.k8s.io pods/exec pods/attach pods/portforward"
-)
+_QUESTIONS: Final = parse_permissions("* *.authentication.k8s.io *.authorization.k8s.io")
+_CONNECTIONS: Final = parse_permissions("* pods/exec pods/attach pods/portforward")
 _IN_POD: Final = (Ability.READ_SECRETS, Ability.RUN_CODE, Ability.SEND_DATA)
 _IN_CONTROL: Final = (*_IN_POD, Ability.CHANGE_CLUSTER)
 _TOTAL: Final = (ANY, "kube-system")
@@ -103,10 +102,15 @@ class Step(NamedTuple):
     """The directory that the document's path is relative to."""
 
     def __str__(self) -> str:
-        if self.document is None:
-            return self.text
-        position = self.document.position(self.field)
-        return f"{self.text} ({posixpath.normpath(posixpath.join(self.root, position.path))}:{position.line})"
+        return (
+            f"{self.text} ({_locate(self.document, self.field, self.root)})" if self.document else self.text
+        )
+
+
+@lru_cache(maxsize=4096)
+def _locate(document: Document, field: FieldPath, root: str) -> str:
+    position = document.position(field)
+    return f"{posixpath.normpath(posixpath.join(root, position.path))}:{position.line}"
 
 
 class Power(NamedTuple):
@@ -155,6 +159,7 @@ def _intersect(allowed: Permissions, requests: Permissions) -> Permissions:
     return frozenset(filter(None, common))
 
 
+@lru_cache(maxsize=4096)
 def describe_grant(grant: Grant) -> tuple[Step, ...]:
     """Return the steps from an account to its rules. The first points at the line that binds the role."""
     if grant.binding is None:
@@ -184,7 +189,9 @@ def list_direct_powers(grant: Grant, requests: Permissions, *, escalates: bool =
 def _classify(permissions: Permissions, requests: Permissions, escalates: bool, scope: str) -> list[Power]:
     allowed, powers = _intersect(permissions, requests), []
     writes = _intersect(allowed, _WRITES)
-    if writes := frozenset(write for write in writes if not write.is_within(_WRITES_THAT_STORE_NOTHING)):
+    # These store nothing. But a fixed command in a Pod, as in Cilium's tools, is run to make a change.
+    ignored = _QUESTIONS | _CONNECTIONS if escalates else _QUESTIONS
+    if writes := frozenset(write for write in writes if not write.is_within(ignored)):
         powers.append(Power(Ability.CHANGE_CLUSTER, scope, writes))
 
     names = {read.name for read in _intersect(allowed, _SECRET_READS) if escalates or read.verb != "patch"}

@@ -9,6 +9,7 @@ from functools import cache, cached_property
 from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import FieldPath, PairRef
+from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.bundle import McpTool
 from kagent_render.compiler.output.layout import Owner
@@ -34,6 +35,8 @@ from kagent_render.sources.routes import Routes
 
 PROMPT: Final = "its prompt"
 CONTAINER: Final = "its container"
+_CONVERSATIONS: Final = "its conversations"
+"""What a model without an API key gets. They hold whatever the agent's tools have read."""
 _SHELL_FIX: Final = "run the agent on kagent-runtime, which has no shell"
 
 
@@ -73,7 +76,7 @@ class Profile:
         accounts: The accounts of each server, by its address, and of each agent's own Pod, by its path.
         opaque: The keys of `accounts` that code of unknown effect can use without approval.
         secrets: Each Secret key with a place where it goes: a host, `PROMPT` or `CONTAINER`.
-        images: The repositories of the images that run in the agent's own Pods.
+        images: The repositories of the images and unread skills that run in the agent's own Pods.
     """
 
     tools: list[Tool] = field(default_factory=list)
@@ -147,7 +150,7 @@ class Profiler:
         self.routes = deployment.routes
         self.profile = cache(self._build_profile)
         self.pins = read_pins(root.files).by_server
-        self._root = root.repo_path
+        self._root = root.checkout.root
         self._deployment = deployment
         self._foreign: set[Document] = set()
         self._cluster = Cluster(deployment.rbac, (other or deployment).rbac)
@@ -348,9 +351,7 @@ class Profiler:
         images = {
             where: image_repository(image) for where, image in walk_fields(pod, at) if where[-1] == "image"
         }
-        profile.images.update(
-            images.values(), map(image_repository, get_list(agent.value, "spec", "skills", "refs"))
-        )
+        profile.images.update(images.values(), _list_skill_repositories(agent))
         if agent.ref.kind not in ("Agent", "SandboxAgent") or member.get("spec", "type") == "BYO":
             images = images or {("kind",): f"this {agent.ref.kind}"}
         for where, image in images.items():
@@ -409,6 +410,14 @@ def _qualify(use: Use) -> str:
     return use.name if "/" in use.name else f"{use.referrer.ref.namespace}/{use.name}"
 
 
+def _list_skill_repositories(agent: Document) -> Iterator[str]:
+    for _, _, skill in v0.list_skills(agent):
+        if isinstance(skill, str):
+            yield image_repository(skill)
+        else:
+            yield redact_url(skill.get("url") or skill.get("uri") or "")
+
+
 def _name_secret(namespace: str | None, name: str, key: object) -> str:
     return f"Secret {namespace}/{name}" + (f", key {key}," if key else "")
 
@@ -420,22 +429,22 @@ def _host(url: str, namespace: str | None) -> str:
 def list_model_secrets(model: Document) -> Iterator[tuple[str, str]]:
     """Yield the API key of a kagent 0.x ModelConfig with the host that gets it, as in `Profile.secrets`."""
     spec, _, url = read_model(model)
-    if name := spec.get("apiKeySecret"):
-        host = _host(url, model.ref.namespace) if url else str(spec.get("provider"))
-        yield _name_secret(model.ref.namespace, name, spec.get("apiKeySecretKey")), host
+    host = _host(url, model.ref.namespace) if url else str(spec.get("provider"))
+    name, key = spec.get("apiKeySecret"), spec.get("apiKeySecretKey")
+    yield _name_secret(model.ref.namespace, name, key) if name else _CONVERSATIONS, host
 
 
 def _list_v0_secrets(member: Member) -> Iterator[tuple[str, str]]:
     """Yield where a kagent 0.x agent's Secrets go, apart from those in the headers for MCP servers."""
     for use in member.uses:
-        if use.kind != "Secret" or use.field[-1] == "caCertSecretRef":
+        for model in use.definitions if use.kind == "ModelConfig" else ():
+            yield from list_model_secrets(model)
+        if use.kind != "Secret" or use.field[-1] in ("apiKeySecret", "caCertSecretRef"):
             continue
         secret = _name_secret(
             use.referrer.ref.namespace, use.name.rpartition("/")[2], use.keys and use.keys[0]
         )
-        if use.field[-1] == "apiKeySecret":
-            yield from list_model_secrets(use.referrer)
-        elif v0.is_prompt_source(use.field):
+        if v0.is_prompt_source(use.field):
             yield secret, PROMPT
         elif "gitAuthSecretRef" in use.field:
             for skill in member.get("spec", "skills", "gitRefs") or ():
@@ -452,6 +461,9 @@ def _list_v0_secrets(member: Member) -> Iterator[tuple[str, str]]:
 def _list_sandbox_secrets(boundary: CompiledBoundary) -> Iterator[tuple[str, str]]:
     """Yield where a sandbox's Secrets and actor tokens go."""
     namespace, sent = boundary.bundle.namespace, set()
+    for provider in boundary.bundle.providers:
+        if provider.endpoint and not provider.model.spec.get("apiKeySecret"):
+            yield _CONVERSATIONS, _host(provider.endpoint, namespace)
     for binding in boundary.bindings:
         secret = binding.secret
         name = (

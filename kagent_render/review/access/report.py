@@ -19,6 +19,7 @@ _PHRASES: Final = {
     Ability.WRITE: "call tools that are not read-only",
     Ability.UNKNOWN: "do things whose effect is unknown",
 }
+_ORDER: Final = {ability: index for index, ability in enumerate(Ability)}
 _MAX_NAMES: Final = 4
 _CHART_FIX: Final = (
     "no agent here writes through this server, so set `kagent-tools.rbac.readOnly: true` in the values of"
@@ -44,11 +45,10 @@ def format_scope(namespaces: Collection[str]) -> str:
 
 def group_by_ability(findings: Iterable[Finding]) -> list[list[Finding]]:
     """Group the findings that agree in their ability, their approval and whether they are assumed."""
-    order = list(Ability)
     groups: defaultdict[tuple[int, bool, bool], list[Finding]] = defaultdict(list)
     for finding in findings:
         tool, power = finding
-        groups[order.index(power.ability), tool.needs_approval, bool(power.assumption)].append(finding)
+        groups[_ORDER[power.ability], tool.needs_approval, bool(power.assumption)].append(finding)
     return [groups[key] for key in sorted(groups)]
 
 
@@ -103,9 +103,13 @@ def list_written_servers(profiles: Iterable[Profile]) -> set[str]:
     """Return the addresses of the servers through which some agent is meant to change the cluster."""
     addresses = set()
     for profile in profiles:
-        for tool, power in profile.findings:
+        for tool in profile.tools:
             # Only a shell has its own fix, and nobody chose the tools that it reaches.
-            if tool.server and not tool.fix and power.ability is Ability.CHANGE_CLUSTER:
+            if (
+                tool.server
+                and not tool.fix
+                and any(power.ability is Ability.CHANGE_CLUSTER for power in tool.powers)
+            ):
                 addresses.add(tool.server.address)
     return addresses
 
@@ -154,19 +158,20 @@ def _is_delegated(finding: Finding, profile: Profile) -> bool:
 def describe_abilities(
     profile: Profile, written_servers: Collection[str], *, has_paths: bool
 ) -> list[dict[str, Any]]:
-    """Return an agent's `abilities`, as `kagent-render schema show` describes them."""
+    """Return an agent's `abilities`, as `kagent-render schema show` describes them.
+
+    Without `has_paths`, the entries have only the keys that the table needs.
+    """
     abilities = []
     for findings in group_by_ability(profile.findings):
-        paths = group_by_path(findings) if has_paths else []
-        abilities.append(
-            {
-                **summarize_ability(findings),
-                "delegated": any(
-                    _is_delegated(finding, profile) for finding in findings if finding.tool.member
-                ),
+        entry = summarize_ability(findings)
+        if has_paths:
+            paths = group_by_path(findings)
+            entry |= {
+                "delegated": any(_is_delegated(found, profile) for found in findings if found.tool.member),
                 "summary": format_ability(findings),
                 "via": list(map(format_path, paths)),
                 "fixes": [_suggest_fix(path, written_servers) for path in paths],
             }
-        )
+        abilities.append(entry)
     return abilities

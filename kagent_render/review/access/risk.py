@@ -11,9 +11,11 @@ from dataclasses import replace
 from functools import cache
 from typing import Final
 
+from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, display_value
 from kagent_render.review.facts import REDACTED
+from kagent_render.review.fields import image_repository
 from kagent_render.review.model import Subject, SubjectSnapshot, SubjectType
 
 _EXPLAINED_TOPICS: Final = (
@@ -66,5 +68,12 @@ def _is_explained(change: Change, subject_type: SubjectType) -> bool:
     # We do not know where a PlatformAgent sends its credentials.
     if subject_type is SubjectType.AGENT and change.topic == topics.CREDENTIAL:
         return False
+    if change.topic == topics.SETTING and change.name.endswith("deployment.image"):  # of a kmcp server
+        return change.after != REDACTED and image_repository(change.before or "") == image_repository(
+            change.after or ""
+        )
+    # A ModelConfig often has an empty block for its provider.
+    if change.name.startswith("model ") and {change.before, change.after} == {None, "{}"}:
+        return change.name.removeprefix("model ") in (provider.block for provider in PROVIDERS.values())
     pattern = _EXPLAINED_NAMES.get(change.topic)
     return change.topic in _EXPLAINED_TOPICS or bool(pattern and re.fullmatch(pattern, change.name))

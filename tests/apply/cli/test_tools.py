@@ -254,7 +254,7 @@ def test_pin_repairs_a_damaged_file_and_keeps_marks(project: Path) -> None:
     (project / PIN).write_text("spec: [")
     assert "ToolPinInvalid" in call("tools", "check", *mcp).err
     assert call("tools", "pin", *mcp).status == 0
-    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n")
+    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n    abilities: [send-data]\n")
     assert "is current" in call("tools", "pin", *mcp).out
 
 
