@@ -58,7 +58,7 @@ upstream-crds: ## Download the upstream CRDs that the integration tests compare 
 	$(PYTHON) -m scripts.upstream_crds
 
 docs: .venv/.ready ## Build the documentation into build/site; fails on broken links
-	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict
+	NO_MKDOCS_2_WARNING=1 $(if $(REPOSITORY_URL),REPOSITORY_URL=$(REPOSITORY_URL)) $(BIN)/mkdocs build --strict
 
 generate: .venv/.ready ## Regenerate the CLI reference and the README's screenshot
 	$(BIN)/python -m scripts.cli_reference
@@ -84,3 +84,6 @@ proto: .venv/.ready ## Regenerate the Python code for proto/
 
 clean: ## Remove .venv, build output and caches
 	rm -rf build .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis
+
+# The site links to the clone's origin, without any credentials in its URL.
+REPOSITORY_URL ?= $(shell git remote get-url origin 2>/dev/null | sed -nE 's,\.git$$,,; s,^git@([^:]+):,https://\1/,; s,^https://([^/]*@)?,https://,p')

@@ -1,4 +1,5 @@
 site_name: kagent-gitops
+repo_url: !ENV [REPOSITORY_URL, null] # set by `make docs`
 site_dir: build/site
 use_directory_urls: false
 theme:

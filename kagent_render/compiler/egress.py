@@ -28,6 +28,8 @@ MAX_RULES: Final = 256
 """The maximum number of rules in a Substrate egress policy."""
 
 _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
+_PRIVATE_DOMAINS: Final = (".local", ".internal", ".lan", ".corp", ".home.arpa")
+"""Domains for which no public authority issues certificates. Full Service names end in `.local`."""
 
 
 @value_class
@@ -197,6 +199,35 @@ def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Di
         origin.field,
         f"`{host}` looks like the short name of a Service, but Substrate 1.0 resolves only full DNS names",
         hint=f"write `{service}{SERVICE_SUFFIX}`",
+        severity=Severity.WARNING,
+    )
+
+
+def check_certificates(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
+    """Warn about HTTPS hosts that Substrate 1.0's egress gateway cannot verify against public roots."""
+    for use in egress_uses(bundle, adapter):
+        if use.host_field is None or use.destination.scheme != "https":
+            continue
+        document = use.host_field.document
+        if (document.value["spec"].get("tls") or {}).get("disableVerify"):
+            field = Provenance(document, ("spec", "tls", "disableVerify"))
+            yield _certificate_warning(field, "`disableVerify` has no effect")
+        else:
+            yield from check_public_name(use.destination, use.host_field)
+
+
+def check_public_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:
+    """Warn about an HTTPS host whose name cannot be in a publicly trusted certificate."""
+    if destination.scheme == "https" and destination.host.endswith(_PRIVATE_DOMAINS):
+        yield _certificate_warning(origin, f"requests to `{destination.host}` will fail")
+
+
+def _certificate_warning(origin: Provenance, effect: str) -> Diagnostic:
+    return origin.document.diagnostic(
+        Reason.EGRESS_UNSUPPORTED,
+        origin.field,
+        f"{effect}, because Substrate's egress gateway accepts only publicly trusted certificates",
+        hint="use a host with such a certificate, or `http` inside the cluster",
         severity=Severity.WARNING,
     )
 

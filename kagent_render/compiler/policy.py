@@ -15,7 +15,7 @@ class Policy:
     target: str
     controller_name: str = "kagent-controller"
     controller_namespace: str = "kagent"
-    tools_url: str = "https://kagent-apply.kagent:8085"
+    tools_url: str = "http://kagent-apply.kagent:8085"
     worker_pool: str | None = None
     snapshot_location: str | None = None
     pause_image: str | None = None
@@ -26,6 +26,8 @@ class Policy:
     worker_pool_namespace: str | None = None
     cpu_millicores: int = 1000
     memory_bytes: int = 1 << 30
+    snapshots: str | None = None
+    probe_timeout: int | None = None
     omit_snapshot_location: bool = False
     stock_runtimes: bool = False
     service_suffix: str = ""

@@ -493,6 +493,8 @@ def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:
 
 def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTemplate:
     bundle = compiled.bundle
+    # Only this engine is known to work after its memory is restored. See docs/reference/targets.md.
+    is_restorable = bundle.on_kagent_runtime and bundle.harness.variant in (Variant.PYTHON, Variant.KAGENT)
     return ActorTemplate(
         namespace=bundle.namespace,
         harness=bundle.harness.name,
@@ -508,6 +510,8 @@ def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTe
         worker_pool_namespace=policy.worker_pool_namespace or bundle.namespace,
         cpu_millicores=policy.cpu_millicores,
         memory_bytes=policy.memory_bytes,
+        snapshot_memory=policy.snapshots == "memory" if policy.snapshots else is_restorable,
+        probe_timeout=policy.probe_timeout,
     )
 
 

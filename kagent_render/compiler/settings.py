@@ -44,6 +44,8 @@ def build_policy(config: RenderConfig) -> Policy:
         worker_pool_namespace=config.substrate.worker_pool_namespace,
         cpu_millicores=config.substrate.cpu_millicores,
         memory_bytes=config.substrate.memory_bytes,
+        snapshots=config.substrate.snapshots,
+        probe_timeout=config.substrate.probe_timeout,
         omit_snapshot_location=config.target == ateapi_v1.TARGET and SNAPSHOT_LOCATION_GATE not in gates,
         stock_runtimes=config.locks_only,
         service_suffix=suffix,
@@ -88,7 +90,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
     if target_api.INJECTS_CREDENTIALS:
         yield from _check_addresses(config)
     written = config.document.value["spec"].get("substrate") or {}
-    for field in ("workerPoolNamespace", "resources", "previewGates"):
+    for field in ("workerPoolNamespace", "resources", "previewGates", "snapshots", "probeTimeoutSeconds"):
         if written.get(field) is not None and config.target != ateapi_v1.TARGET:
             message = f"`{field}` has no effect on the target `{config.target}`"
             hint = f"remove `{field}`, or set `target: {ateapi_v1.TARGET}`"
@@ -97,15 +99,20 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
     """Report a tools URL in RenderConfig that Substrate's egress gateway cannot allow."""
-    from kagent_render.compiler.egress import check_full_name, config_egress_problem, config_schemes_problem
+    from kagent_render.compiler.egress import (
+        check_full_name,
+        check_public_name,
+        config_egress_problem,
+        config_schemes_problem,
+    )
 
     policy = build_policy(config)
     if problem := config_egress_problem(policy.tools_url):
         yield _config_error(config, "tools.url", problem, "use the DNS name of a Service in the URL")
     elif origin := url_origin(policy.tools_url):
-        yield from check_full_name(
-            parse_destination(origin), Provenance(config.document, ("spec", "tools", "url"))
-        )
+        destination, field = parse_destination(origin), Provenance(config.document, ("spec", "tools", "url"))
+        yield from check_full_name(destination, field)
+        yield from check_public_name(destination, field)
     if problem := config_schemes_problem(policy):
         yield _config_error(config, "tools.url", problem, "use `http` or a different port")
 

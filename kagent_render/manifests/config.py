@@ -23,7 +23,7 @@ DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml", "**/*.json")
 _NOTHING = re.compile(r"(?!)")
 
 DEFAULT_OUTPUT: Final = "rendered"
-DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
+DEFAULT_TOOLS_URL: Final = "http://kagent-apply.kagent:8085"
 
 CONTROLLER_TARGET: Final = "kagent/v1"
 """The target for agents that kagent 1.0's controller runs."""
@@ -163,6 +163,8 @@ class SubstrateConfig:
     worker_pool_namespace: str | None = None
     cpu_millicores: int = 1000
     memory_bytes: int = 1 << 30
+    snapshots: str | None = None
+    probe_timeout: int | None = None
     preview_gates: tuple[str, ...] = (SNAPSHOT_LOCATION_GATE,)
 
 

@@ -228,6 +228,10 @@ class SubstrateSpec(StrictModel):
     worker_pool_namespace: DnsLabel | None = None
     """Namespace of the WorkerPools on `ateapi/v1`. Defaults to each agent's namespace."""
     resources: ResourcesSpec | None = None
+    snapshots: Literal["memory", "files"] | None = None
+    """What a suspended actor keeps on `ateapi/v1`. Only the Python engine defaults to `memory`."""
+    probe_timeout_seconds: Annotated[int, Field(ge=1, le=3600)] | None = None
+    """How long an actor may take to start on `ateapi/v1`. Defaults to 30."""
     preview_gates: list[Literal["PerTemplateSnapshotLocation"]] | None = None
     """Substrate preview features to use on `ateapi/v1`.
 
@@ -435,5 +439,7 @@ def _convert_substrate(spec: SubstrateSpec) -> SubstrateConfig:
         worker_pool_namespace=spec.worker_pool_namespace,
         cpu_millicores=resources.cpu or defaults.cpu_millicores,
         memory_bytes=_parse_bytes(resources.memory) if resources.memory else defaults.memory_bytes,
+        snapshots=spec.snapshots,
+        probe_timeout=spec.probe_timeout_seconds,
         preview_gates=defaults.preview_gates if spec.preview_gates is None else tuple(spec.preview_gates),
     )

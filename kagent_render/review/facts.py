@@ -377,6 +377,10 @@ def _policy_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
         yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
         yield Fact(topics.LIMIT, "", "CPU in millicores", str(policy.cpu_millicores))
         yield Fact(topics.LIMIT, "", "memory in bytes", str(policy.memory_bytes))
+    if policy.snapshots:
+        yield Fact(topics.SUBSTRATE, "", "snapshots", policy.snapshots)
+    if policy.probe_timeout:
+        yield Fact(topics.LIMIT, "", "start time in seconds", str(policy.probe_timeout))
     yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
     for boundary, _ in compiled.boundaries:
         if boundary.bundle.dedicated:

@@ -17,7 +17,7 @@ spec:
   - name: tools
     port: 8085
     targetPort: tools
-    appProtocol: https
+    appProtocol: http
   - name: metrics
     port: 8086
     targetPort: metrics

@@ -4,6 +4,8 @@ ref: main
 listen: 0.0.0.0:8084
 http-listen: 0.0.0.0:8083
 tools-listen: 0.0.0.0:8085
+# Substrate's egress gateway accepts only publicly trusted certificates, which a Service cannot have.
+tools-plaintext: true
 advertise-grpc: kagent-apply.kagent:8084
 advertise-http: https://kagent-apply.kagent:8083
 metrics-listen: 0.0.0.0:8086

@@ -1,9 +1,9 @@
-# The CRDs in ../crds, serving Harness and AgentTemplate in v1alpha2 instead of v1alpha3.
+# The CRDs in ../crds-v1alpha3, serving Harness and AgentTemplate in v1alpha2 instead of v1alpha3.
 # Choose one version per cluster; see docs/design/decisions.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- ../crds
+- ../crds-v1alpha3
 patches:
 - target:
     kind: CustomResourceDefinition

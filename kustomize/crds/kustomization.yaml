@@ -1,9 +1,6 @@
-# Maintained by hand. tests/cluster checks that these CRDs and kagent-render accept the same objects.
+# The CRDs of the objects that kagent-render writes. ../crds-v1alpha3 adds those of its input.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- kagent.dev_agenttemplates.yaml
-- kagent.dev_harnesses.yaml
-- kubeagents.x-k8s.io_agentplugins.yaml
 - render.kagent.dev_preparedactortemplates.yaml
 - render.kagent.dev_preparedrevisions.yaml

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.cli.team import (
@@ -317,3 +318,33 @@ def test_in_cluster_server_gets_its_full_name(tmp_path: Path) -> None:
     assert run("render", "--offline", cwd=root).status == 0
     assert "http://files.team.svc.cluster.local:3000" in lock_spec(root)["egress"][0]["origins"]
     assert "http://files.team.svc.cluster.local:3000/mcp" in str(manifests(root))
+
+
+@pytest.mark.parametrize(("snapshots", "fidelity"), [("memory", "MEMORY"), ("files", "VOLUMES")])
+def test_snapshots_and_probe_timeout_can_be_set(root: Path, snapshots: str, fidelity: str) -> None:
+    config = yaml.safe_load(NEW)
+    config["spec"]["substrate"] |= {"snapshots": snapshots, "probeTimeoutSeconds": 90}
+    (root / "kagent-render.yaml").write_text(yaml.safe_dump(config))
+    assert run("render", "--offline", cwd=root).status == 0
+    manifest = manifests(root)[0]
+    assert manifest["snapshotConfig"]["preferredFidelity"] == f"SNAPSHOT_FIDELITY_{fidelity}"
+    assert manifest["containers"][0]["wakeupProbe"]["timeoutSeconds"] == 90
+
+
+@pytest.mark.parametrize(
+    ("model", "tools", "field"),
+    [
+        ("openAI: {baseUrl: 'https://llm.ai.svc.cluster.local'}", "", "spec.openAI.baseUrl"),
+        ("tls: {disableVerify: true}", "", "spec.tls.disableVerify"),
+        ("", "tools: {url: 'https://apply.kagent.svc.cluster.local'}", "spec.tools.url"),
+    ],
+)
+def test_host_that_the_gateway_cannot_verify_gets_a_warning(
+    tmp_path: Path, model: str, tools: str, field: str
+) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    for name, line in ("agents/assistant.yaml", model), ("kagent-render.yaml", tools):
+        with (tmp_path / name).open("a") as file:
+            file.write(f"  {line}\n")
+    done = run("render", "--offline", cwd=tmp_path)
+    assert (done.status, "warning[EgressUnsupported]" in done.err, field in done.err) == (0, True, True)

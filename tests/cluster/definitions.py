@@ -28,18 +28,18 @@ def upstream(name: str) -> dict[str, Any]:
 
 
 CRDS: Final = ("AgentPlugin", "AgentTemplate", "Harness")
-"""The kinds in `kustomize/crds`."""
+"""The kinds in `kustomize/crds-v1alpha3`."""
 
 
 def shipped_crd(kind: str) -> dict[str, Any]:
-    """Load the CRD of a kind from `kustomize/crds`."""
-    (path,) = (REPOSITORY / "kustomize/crds").glob(f"*_{kind.lower()}*.yaml")
+    """Load the CRD of a kind from `kustomize`."""
+    (path,) = (REPOSITORY / "kustomize").glob(f"crds*/*_{kind.lower()}*.yaml")
     found: dict[str, Any] = yaml.load(path.read_text(), yaml.CSafeLoader)
     return found
 
 
 def shipped_crds(served: str = "v1alpha3") -> list[dict[str, Any]]:
     """Build the kustomization of the CRDs that serve the version `served`."""
-    directory = REPOSITORY / "kustomize" / {"v1alpha3": "crds", "v1alpha2": "crds-v1alpha2"}[served]
+    directory = REPOSITORY / "kustomize" / f"crds-{served}"
     built = subprocess.run([find_program("kubectl"), "kustomize", directory], capture_output=True, check=True)
     return list(yaml.load_all(built.stdout, yaml.CSafeLoader))

@@ -29,7 +29,7 @@ SERVER = server("{description: d, url: 'https://mcp.example.com'}")
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [a, b]}}"
 CONTROLLER = ("http://kagent-controller.kagent:8083", "http://kagent-controller.kagent:8084")
 OLLAMA = "http://ollama:11434"
-TOOLS = "https://kagent-apply.kagent:8085"
+TOOLS = "http://kagent-apply.kagent:8085"
 
 
 ZEROS = "0" * 64
@@ -95,7 +95,7 @@ def test_egress_is_sorted_and_unique() -> None:
     assert bundle(lead, template("x"), SERVER).egress == (
         *CONTROLLER,
         OLLAMA,
-        "https://kagent-apply.kagent:8085",
+        "http://kagent-apply.kagent:8085",
         "https://mcp.example.com:443",
     )
     assert bundle(lead, template("x"), SERVER, path="far").egress == (*CONTROLLER, OLLAMA)

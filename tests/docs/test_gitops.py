@@ -100,3 +100,10 @@ def test_copy_of_the_cluster_example_is_complete(tmp_path: Path) -> None:
     assert selector == built["WorkerPool"]["metadata"]["labels"]
     unpinned = run("check", "--frozen", "--strict", cwd=copy).err
     assert re.findall(r"error\[(\w+)]", unpinned) == ["PlaceholderDigest"]
+
+
+def test_example_worker_pool_has_the_fields_that_substrate_requires() -> None:
+    spec = yaml.safe_load(read_page("examples/cluster/platform/worker-pool.yaml"))["spec"]
+    assert spec.keys() >= {"replicas", "workerImage"}
+    assert spec["sandboxClasses"] == [{"name": "gvisor"}]
+    assert spec["template"]["resources"]["limits"].keys() == {"cpu", "memory"}

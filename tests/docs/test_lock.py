@@ -139,7 +139,7 @@ def test_prompt_and_setting_digests(lock_path: Path) -> None:
     (config,) = _read(lock_path.parents[4] / "kagent-render.yaml")
     defaults = {"spec.controller.name": "kagent-controller", "spec.controller.namespace": "kagent"}
     suffix = ".svc.cluster.local" if lock["spec"]["target"] == "ateapi/v1" else ""
-    defaults["spec.tools.url"] = f"https://kagent-apply.kagent{suffix}:8085"
+    defaults["spec.tools.url"] = f"http://kagent-apply.kagent{suffix}:8085"
     defaults["spec.substrate.resources"] = "1000m 1073741824"
     defaults["spec.substrate.previewGates"] = "PerTemplateSnapshotLocation"
     for prompt in lock["spec"]["prompts"]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import re
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -23,10 +24,11 @@ from kagent_apply.settings.loader import ConfigFile, load_settings
 from tests.apply.server.telemetry.scraping import new_metrics
 from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, find_program
 
 _PAGE = read_page("docs/guides/operating.md")
 _SECTIONS = sections(_PAGE, 2)
+_ALERTS = REPOSITORY / "kustomize/alerts/rules.yaml"
 _BASE = REPOSITORY / "kustomize/apply"
 
 
@@ -120,6 +122,11 @@ def test_shutdown_timings() -> None:
 
 def test_alerts_use_documented_metrics() -> None:
     metrics = set(re.findall(r"^\| `(kagent_apply_\w+)`", _SECTIONS["Metrics"], re.MULTILINE))
-    rows = [line for line in _SECTIONS["Metrics"].splitlines() if re.match(r"\| `[^`]*[({]", line)]
-    assert len(rows) >= 5
-    assert {name for row in rows for name in re.findall(r"kagent_apply_\w+", row)} <= metrics
+    assert set() < set(re.findall(r"kagent_apply_\w+", _ALERTS.read_text())) <= metrics
+
+
+@pytest.mark.server
+def test_promtool_accepts_the_alerts(tmp_path: Path) -> None:
+    (rule,) = build(_ALERTS.parent)
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(rule["spec"]))
+    subprocess.run([find_program("promtool"), "check", "rules", tmp_path / "rules.yaml"], check=True)

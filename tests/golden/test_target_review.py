@@ -119,6 +119,6 @@ def test_every_format_includes_the_main_changes(repository: Path, form: str) -> 
         PLACEHOLDER_SUFFIX,
         "authorization of api.openai.com",
         EGRESS_ENFORCED,
-        "https://kagent-apply.kagent:8085",
+        "http://kagent-apply.kagent:8085",
     ):
         assert text in shown.replace("\\", ""), text

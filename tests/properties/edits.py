@@ -143,6 +143,6 @@ EXPLICIT_CONFIG["spec"] |= {
     "sources": ["**/*.yaml", "**/*.yml", "**/*.json"],
     "output": "rendered",
     "controller": {"name": "kagent-controller", "namespace": "kagent"},
-    "tools": {"url": "https://kagent-apply.kagent:8085"},
+    "tools": {"url": "http://kagent-apply.kagent:8085"},
     "retention": {"protect": True},
 }

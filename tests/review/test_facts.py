@@ -128,7 +128,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "narrows removed host critic *",
             "neutral removed variable critic *",
             "narrows removed address tools",
-            "narrows removed host https://kagent-apply.kagent:8085",
+            "narrows removed host http://kagent-apply.kagent:8085",
         ],
     ),
     "replace sub-agent": (

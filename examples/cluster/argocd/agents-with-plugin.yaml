@@ -3,6 +3,9 @@ apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
   name: agents
+  annotations:
+    # Without this, self-heal misses a key that someone adds to an object.
+    argocd.argoproj.io/compare-options: ServerSideDiff=true
 spec:
   project: agents
   source:
@@ -24,7 +27,10 @@ spec:
       prune: true
       selfHeal: true
       allowEmpty: false
+    # The first sync fails until the CRDs are installed.
+    retry:
+      limit: 20
+      backoff: {duration: 10s, factor: 2, maxDuration: 1m}
     syncOptions:
-    - ApplyOutOfSyncOnly=true
     - ServerSideApply=true
     - FailOnSharedResource=true

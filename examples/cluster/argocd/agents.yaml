@@ -6,6 +6,8 @@ metadata:
   annotations:
     # Relative to `path`. Argo CD skips commits that do not change this directory.
     argocd.argoproj.io/manifest-generate-paths: .
+    # Without this, self-heal misses a key that someone adds to an object.
+    argocd.argoproj.io/compare-options: ServerSideDiff=true
 spec:
   project: agents
   source:
@@ -21,7 +23,10 @@ spec:
       selfHeal: true
       # Do not delete everything if a commit contains no objects.
       allowEmpty: false
+    # The first sync fails until the CRDs are installed.
+    retry:
+      limit: 20
+      backoff: {duration: 10s, factor: 2, maxDuration: 1m}
     syncOptions:
-    - ApplyOutOfSyncOnly=true
     - ServerSideApply=true
     - FailOnSharedResource=true

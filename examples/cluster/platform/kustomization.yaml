@@ -3,6 +3,7 @@ kind: Kustomization
 resources:
 - ../kustomize/crds
 - ../kustomize/apply
+# - ../kustomize/alerts # needs the Prometheus operator
 - worker-pool.yaml
 components:
 - ../kustomize/apply/cluster

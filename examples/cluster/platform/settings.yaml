@@ -15,3 +15,5 @@ spec:
         - {name: KAGENT_APPLY_NAMESPACES, value: agent-team}
         - {name: KAGENT_APPLY_OIDC_ISSUER, value: "https://issuer.example.com"}
         - {name: KAGENT_APPLY_OIDC_GROUPS_CLAIM, value: groups}
+        # Namespaces share the server's credentials, so list where each may get skills.
+        - {name: KAGENT_APPLY_SKILL_SOURCES, value: "agent-team=https://git.example.com/agents.git"}

@@ -10,4 +10,10 @@ metadata:
 spec:
   # An instance needs room for its top agent and all its Dedicated agents at once.
   replicas: 4
-  workerImage: registry.example.com/substrate/ateom-gvisor:1.0.0
+  workerImage: registry.example.com/substrate/ateworker-gvisor:v1.0.0
+  sandboxClasses:
+  - name: gvisor
+  template:
+    resources:
+      # Without limits, a worker claims its whole node. These fit two actors of the default size.
+      limits: {cpu: "2", memory: 3Gi}

@@ -180,6 +180,10 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
         yield "spec.substrate.resources", f"{policy.cpu_millicores}m {policy.memory_bytes}"
         yield "spec.substrate.workerPoolNamespace", policy.worker_pool_namespace
         yield "spec.substrate.previewGates", "" if policy.omit_snapshot_location else SNAPSHOT_LOCATION_GATE
+    if policy.snapshots:
+        yield "spec.substrate.snapshots", policy.snapshots
+    if policy.probe_timeout:
+        yield "spec.substrate.probeTimeoutSeconds", str(policy.probe_timeout)
     if harness.worker_pool is None:
         yield "spec.substrate.workerPool", policy.worker_pool
     if harness.snapshot_location is None:

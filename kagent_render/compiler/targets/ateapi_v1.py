@@ -58,6 +58,8 @@ MAX_VALUE = 32_768
 MAX_NAME = 256
 """The maximum length of a variable's name, in characters. `MAX_VALUE` is the limit for its value."""
 
+_DEFAULT_PROBE_SECONDS = 30
+
 CONTAINER = "containers[0]"
 SETTINGS: Mapping[Setting, str] = {
     Setting.IMAGE: f"{CONTAINER}.image",
@@ -117,13 +119,12 @@ FIXED: Mapping[str, Any] = {
         },
     ],
     f"{CONTAINER}.name": "kagent",
-    f"{CONTAINER}.wakeupProbe": {"httpGet": {"path": "/readyz", "port": 8081}, "timeoutSeconds": 30},
+    f"{CONTAINER}.wakeupProbe.httpGet": {"path": "/readyz", "port": 8081},
     f"{CONTAINER}.volumeMounts": [
         {"name": "data", "mountPath": "/data"},
         {"name": "egress-trust", "mountPath": TRUST_MOUNT},
         {"name": "actor-identity", "mountPath": "/run/kagent/identity"},
     ],
-    "snapshotConfig.preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
     "snapshotConfig.goldenSnapshotConfig": {"mode": "GOLDEN_SNAPSHOT_MODE_ENABLED"},
 }
 
@@ -222,14 +223,17 @@ def _spec(actor: ActorTemplate) -> dict[str, Any]:
                 **({"command": list(actor.command)} if actor.command else {}),
                 **({"args": list(actor.args)} if actor.args else {}),
                 "env": [_env_entry(variable) for variable in actor.env],
-                "wakeupProbe": FIXED[f"{CONTAINER}.wakeupProbe"],
+                "wakeupProbe": {
+                    "httpGet": FIXED[f"{CONTAINER}.wakeupProbe.httpGet"],
+                    "timeoutSeconds": actor.probe_timeout or _DEFAULT_PROBE_SECONDS,
+                },
                 "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
             }
         ],
         "volumes": FIXED["volumes"],
         "snapshotConfig": {
             **({"storageLocation": actor.snapshot_location} if actor.snapshot_location else {}),
-            "preferredFidelity": FIXED["snapshotConfig.preferredFidelity"],
+            "preferredFidelity": f"SNAPSHOT_FIDELITY_{'MEMORY' if actor.snapshot_memory else 'VOLUMES'}",
             "goldenSnapshotConfig": FIXED["snapshotConfig.goldenSnapshotConfig"],
         },
         # protojson writes 64-bit integers as strings.

@@ -149,6 +149,8 @@ class ActorTemplate:
     worker_pool_namespace: str
     cpu_millicores: int
     memory_bytes: int
+    snapshot_memory: bool = False
+    probe_timeout: int | None = None
 
 
 @value_class

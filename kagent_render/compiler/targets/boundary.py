@@ -20,7 +20,7 @@ from kagent_render.compiler.assemble import (
 from kagent_render.compiler.bundle import Bundle, McpTool, ResolvedSkill
 from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.credentials import CredentialBinding, bind_credentials, check_without_gateway
-from kagent_render.compiler.egress import check_egress, check_full_names
+from kagent_render.compiler.egress import check_certificates, check_egress, check_full_names
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.placeholders import check_placeholders
 from kagent_render.compiler.policy import Policy
@@ -140,6 +140,8 @@ def _bind_and_check_egress(
     return bindings, [
         *errors,
         *_drop_already_reported(errors, check_full_names(bundle, adapter)),
+        # kagent installs a fork of Substrate with another gateway.
+        *(() if bundle.stock else check_certificates(bundle, adapter)),
         *diagnostics,
     ]
 

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:da88a9829df1cc78071ed39aacae230d3011e5af102aa9ff14acfe300eef4e8e
+  revision: sha256:9cbe8ccf64022faed33789af0afed6448dd316d7bbb6981ee5761c8ca4d6ff8f
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -143,7 +143,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
     usedBy:
     - ""
   artifacts:
@@ -172,8 +172,8 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
   - boundary: reviewer
     origins:
     - https://api.openai.com:443
@@ -197,9 +197,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-6a33d83ca61b
-    specDigest: sha256:1d5bd316ff6333bc7b7b7dcbed4d378b9a7e99cd91568f78f04f44ee988b5480
-    manifest: actortemplates/incident-coordinator-python-runtime-6a33d83ca61b.yaml
+    actorTemplate: incident-coordinator-python-runtime-efb3ac366d57
+    specDigest: sha256:5ab29d4edc9fecea02d9aaa290741ceec2d591472c52cebdf333f47055ff060a
+    manifest: actortemplates/incident-coordinator-python-runtime-efb3ac366d57.yaml
   - path: reviewer
     adapter:
       name: python

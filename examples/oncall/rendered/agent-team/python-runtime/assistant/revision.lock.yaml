@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:bca5835bb22e3dce49e639c18bfeeb183955b5f6d33216b8aa69f97c9d300533
+  revision: sha256:6805755d5cf38d8e1b44d590725b7fcb4f3ec44e0f257cca75f82652584ec13f
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -120,7 +120,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   pins:
@@ -169,10 +169,16 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - http://kubernetes-mcp-server.tools.svc.cluster.local:8080
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - http:
         hostnames:
         - kubernetes-mcp-server.tools.svc.cluster.local
@@ -190,12 +196,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
   - boundary: writer
     origins:
     - https://api.openai.com:443
@@ -229,9 +229,9 @@ spec:
     - modelProviders=OpenAI
     - outputModalities=text
     - skills
-    actorTemplate: assistant-python-runtime-cfcb045cfd29
-    specDigest: sha256:c61554c49eb5b92f9c16cd549bbb4d33344e7a06f012246b1c9ab49adfd7f07c
-    manifest: actortemplates/assistant-python-runtime-cfcb045cfd29.yaml
+    actorTemplate: assistant-python-runtime-62cc29e18fe4
+    specDigest: sha256:306ea00d83a6e4aede4be7b8b5bea60f6aa31c8594a7fb0bb716def4df4bfd78
+    manifest: actortemplates/assistant-python-runtime-62cc29e18fe4.yaml
   - path: writer
     adapter:
       name: python
@@ -240,6 +240,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: assistant-python-runtime-writer-ef97ba73afc3
-    specDigest: sha256:227d4bf0bf1ee26fa1368a4b5678891d931c17f2cfaccd5b9aa12865fe4c5e66
-    manifest: actortemplates/assistant-python-runtime-writer-ef97ba73afc3.yaml
+    actorTemplate: assistant-python-runtime-writer-6d4b2d09352e
+    specDigest: sha256:787cf90aa70619153380972d2f952f5a070ae56432bb3c110b7e6fc10f105689
+    manifest: actortemplates/assistant-python-runtime-writer-6d4b2d09352e.yaml

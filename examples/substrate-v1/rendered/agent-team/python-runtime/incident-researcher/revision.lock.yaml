@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b1c4488bd9fc70b46f5cb24f7a0348aee2f6973429d5863059c8ef87d034bf9c
+  revision: sha256:db1f285add6d81fa661bff463abe90725c0e0322c20d33c50ccde49d99323331
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -131,6 +131,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-14c376d703cf
-    specDigest: sha256:2aff9e8a0aa7869e8491ebf7b98593459524a0cadb9c3edbe44fc27a18864869
-    manifest: actortemplates/incident-researcher-python-runtime-14c376d703cf.yaml
+    actorTemplate: incident-researcher-python-runtime-3b9d5220a0e0
+    specDigest: sha256:38b90e4015a772e1dc370a87bb73a56b8134840b005d0fcfe7bcd52f8fea4348
+    manifest: actortemplates/incident-researcher-python-runtime-3b9d5220a0e0.yaml

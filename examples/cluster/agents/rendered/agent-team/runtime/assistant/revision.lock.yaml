@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2221079f049c582beef795e86e0e93ccdf109382802335d11a3a48454119998f
+  revision: sha256:4a7ca43eeab7f6199731a77c788760f06cb475453c256b3d38ce70b3323bbe63
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -124,6 +124,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: assistant-runtime-fab542154f66
-    specDigest: sha256:5a80eeeee19e208513e6220eb7dbc8c447150d890c60731b9318ef8d9c5e9539
-    manifest: actortemplates/assistant-runtime-fab542154f66.yaml
+    actorTemplate: assistant-runtime-813bda2acbad
+    specDigest: sha256:6786b87a66b7d69a4c6658a40dc7218956b75bef3c0e78ce66a50c906892fea2
+    manifest: actortemplates/assistant-runtime-813bda2acbad.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:be452a9bbb3269596def3f13ccad7068fbf300a76a201537d4fdefe46ad7a7a0
+  revision: sha256:dcecb6c1a072c0323c82bb0feb222409dc71b804733fd31bbd7e1424656706f8
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -130,6 +130,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: clerk-runtime-dc755728ec03
-    specDigest: sha256:4929e2b9dfbbb8f0e79c707c15b2899cf8291f9f50dac9fd135ee3600a513739
-    manifest: actortemplates/clerk-runtime-dc755728ec03.yaml
+    actorTemplate: clerk-runtime-288e6d57f3a9
+    specDigest: sha256:ecbb2701a518663c38424b089eb88d83c3d8ad0c72d0a15adae87291b0957e7d
+    manifest: actortemplates/clerk-runtime-288e6d57f3a9.yaml

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/clerk-runtime-a5daaf3dec70.yaml
+- actortemplates/clerk-runtime-2f059f2adf1d.yaml
 - revision.lock.yaml

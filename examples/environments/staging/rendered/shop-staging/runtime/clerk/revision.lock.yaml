@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:aefdc2ef3b7e5c14271978da303269ffe30d1285073b49a65d2a4ccd0f8421b5
+  revision: sha256:5e705f97049368b8fd9c5acaf242bdbc67b64fe6e333367a64a99f78fddad047
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -130,6 +130,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: clerk-runtime-a5daaf3dec70
-    specDigest: sha256:988f2f1f979a1dcb4d7880a91fc7922cb9f8a560ebcb3e2fb5c8819d9fe8eadb
-    manifest: actortemplates/clerk-runtime-a5daaf3dec70.yaml
+    actorTemplate: clerk-runtime-2f059f2adf1d
+    specDigest: sha256:bef5a2186097e29e0ed14414038a83c04497375c58b6b6120004cd7bd0bdc3ad
+    manifest: actortemplates/clerk-runtime-2f059f2adf1d.yaml

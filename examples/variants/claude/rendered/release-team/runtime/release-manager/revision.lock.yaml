@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cbda4f375c8fd84a17add71c95355eebb598730ea8b18a69e7a533824e0445fb
+  revision: sha256:a5e06b5e57d50582c9442bf1070b20d2e668f860b5c76f1eefbc5b2e898fb70d
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -157,7 +157,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -186,10 +186,16 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.anthropic.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://repository-tools.example.com:443
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.anthropic.com
@@ -200,12 +206,6 @@ spec:
           replaceHeaders:
           - header: x-api-key
             credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
     - https:
         hostnames:
         - repository-tools.example.com
@@ -250,9 +250,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-c90dc303444b
-    specDigest: sha256:38de5e33bb9050a78b5b91c3a3e86b276d69d5c0986a8283a5fdeaaaf5530a86
-    manifest: actortemplates/release-manager-runtime-c90dc303444b.yaml
+    actorTemplate: release-manager-runtime-ffa662e88778
+    specDigest: sha256:4a93ec6001a5ed7e473c14f6cd4987be688cbfbd84b5b34be2d275f2919d6ab3
+    manifest: actortemplates/release-manager-runtime-ffa662e88778.yaml
   - path: reviewer
     adapter:
       name: claude

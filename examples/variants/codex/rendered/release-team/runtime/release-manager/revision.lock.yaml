@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4c986608287fdfaf2ee2a62e45e2f9beeb9ac4a35757b1cb4397d3c46dbea7f3
+  revision: sha256:6033381bb485380ebe3d925b0c2543eaab2c1328fb966e49241c4fb13a7c1f5f
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -157,7 +157,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -188,10 +188,16 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://repository-tools.example.com:443
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -203,12 +209,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
     - https:
         hostnames:
         - repository-tools.example.com
@@ -254,9 +254,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-bb37be9d282a
-    specDigest: sha256:1301500186838856ba0df221c0a722421e20f9597256b157924c2a6801d1e362
-    manifest: actortemplates/release-manager-runtime-bb37be9d282a.yaml
+    actorTemplate: release-manager-runtime-daad3a092c49
+    specDigest: sha256:d4d12f7891fece4b9d1670611916a8f8a36acaa7072c076871dd7a2257aafe93
+    manifest: actortemplates/release-manager-runtime-daad3a092c49.yaml
   - path: reviewer
     adapter:
       name: codex

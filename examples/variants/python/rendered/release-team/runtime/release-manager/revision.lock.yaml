@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:241a2fc4b21ede40c7852093a352eeeb1e2c528f5a7ae97c103906b75e272e24
+  revision: sha256:753df3457feb3620ddd6560358263d6db4b4056675dfdfea63f5414ffec9b281
   target: ateapi/v1
   agent:
     apiVersion: api.kagent.dev/v1alpha3
@@ -157,7 +157,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -188,10 +188,16 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://repository-tools.example.com:443
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -203,12 +209,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
     - https:
         hostnames:
         - repository-tools.example.com
@@ -254,9 +254,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-a0a06e6cd519
-    specDigest: sha256:3e3e1d4c565f71b8a3558f713bb96a4af78bf5bd3e87106372b602100104c9ac
-    manifest: actortemplates/release-manager-runtime-a0a06e6cd519.yaml
+    actorTemplate: release-manager-runtime-a618a83bcb0f
+    specDigest: sha256:eec6ed26c4ff297077cbf34fd0eb97b44d9f894e25e44dd835ba769b6703863c
+    manifest: actortemplates/release-manager-runtime-a618a83bcb0f.yaml
   - path: reviewer
     adapter:
       name: python
@@ -265,6 +265,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-303575e65bef
-    specDigest: sha256:c1f05f4e948d4f3cdd7ecd7b47388bb98a9eb6827bb87723be28eb09cedde02b
-    manifest: actortemplates/release-manager-runtime-reviewer-303575e65bef.yaml
+    actorTemplate: release-manager-runtime-reviewer-bfd6edaac244
+    specDigest: sha256:6104153c0ee7facedd9fdb2e47d75e1f208c184af63762f9bae1c46a5dc7e5c4
+    manifest: actortemplates/release-manager-runtime-reviewer-bfd6edaac244.yaml

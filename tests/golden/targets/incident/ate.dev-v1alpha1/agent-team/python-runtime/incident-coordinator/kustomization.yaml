@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-coordinator-python-runtime-6a33d83ca61b.yaml
+- actortemplates/incident-coordinator-python-runtime-efb3ac366d57.yaml
 - actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
 - revision.lock.yaml

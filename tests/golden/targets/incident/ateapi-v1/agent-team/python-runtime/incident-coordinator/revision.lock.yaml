@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cdfcfc87376c037ff4dc2197d73e9589ec1ea70dafee5218c361c0562063efca
+  revision: sha256:498c03496628becd2c4308ab8c2f8b9e7d6ab357fff0e0fb98ca8af0fa6197c5
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -159,7 +159,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts:
@@ -196,9 +196,15 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -210,12 +216,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
   - boundary: reviewer
     origins:
     - https://api.openai.com:443
@@ -251,9 +251,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-c97ff9cff360
-    specDigest: sha256:8765e88dd5a47cd1a38a85d0fd85b1bfe75f78005d2e806be1ec17532d1f9fd7
-    manifest: actortemplates/incident-coordinator-python-runtime-c97ff9cff360.yaml
+    actorTemplate: incident-coordinator-python-runtime-e72fbfa415e5
+    specDigest: sha256:3a8622be6eca6837105560754a44d10dc90aa625428b98620f375fd2ff69a8f3
+    manifest: actortemplates/incident-coordinator-python-runtime-e72fbfa415e5.yaml
   - path: reviewer
     adapter:
       name: python
@@ -262,6 +262,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-746587f8ef7c
-    specDigest: sha256:ea8bdc5a5087f05845beb1037a6d1baf781792238dff5dd28bf462498ea1913b
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-746587f8ef7c.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-28f180c82975
+    specDigest: sha256:c0d4b3bd5f7ab69b645e516e0e7e9be92de4d28300eee9a2a2ac0d5b3d810399
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-28f180c82975.yaml

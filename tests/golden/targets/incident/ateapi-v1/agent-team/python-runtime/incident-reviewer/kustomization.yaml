@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-reviewer-python-runtime-825acb00c4d6.yaml
+- actortemplates/incident-reviewer-python-runtime-c52006515134.yaml
 - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:0c6dfae9662e7d5236e7de38a64cba530eefbc9721d57065cb9fba1fb26f9356
+  revision: sha256:c51b58b6bcb10bf882de3e84c253310ea044ccbb08d821ff4fd04863d9c37825
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -131,6 +131,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-825acb00c4d6
-    specDigest: sha256:63733ed2e66335c0c5dfb367f118107ad4632a52f9d060f80b74c4c64d0f694b
-    manifest: actortemplates/incident-reviewer-python-runtime-825acb00c4d6.yaml
+    actorTemplate: incident-reviewer-python-runtime-c52006515134
+    specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
+    manifest: actortemplates/incident-reviewer-python-runtime-c52006515134.yaml

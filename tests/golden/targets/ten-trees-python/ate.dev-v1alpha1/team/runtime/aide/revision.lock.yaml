@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:620849a65ffa7f30225f2190d773e60d4440d637191cbef8a39dad4bac10d40a
+  revision: sha256:d5cf042d8fd56f810ca023b2446fc809fdfe3133ccacb1ee778a8a449c637724
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -111,7 +111,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
     usedBy:
     - ""
   artifacts: []
@@ -127,8 +127,8 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
   - boundary: judge
     origins:
     - https://api.openai.com:443
@@ -149,9 +149,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-0c5f3358ccfc
-    specDigest: sha256:cfa6c7e6afa92d75f3e0badeba701ff855e7c78e78aed05c8b42da56066df338
-    manifest: actortemplates/aide-runtime-0c5f3358ccfc.yaml
+    actorTemplate: aide-runtime-49ac99143540
+    specDigest: sha256:d9b13ef1b3e5f2871143a429701b7e24cd041227a148ff60df61f7f87858da2f
+    manifest: actortemplates/aide-runtime-49ac99143540.yaml
   - path: judge
     adapter:
       name: python

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:eff52e1d482e4ddcca7ff84b32a4c0800c5039b043e39c23cc9de3d9bc6fa356
+  revision: sha256:bf6939b183d4bfe9b79c7c55eeb99d3a4ca177db8003c3c6ebe7b70be5bd3642
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -111,7 +111,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
     usedBy:
     - ""
   artifacts: []
@@ -127,8 +127,8 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
   - boundary: judge
     origins:
     - https://api.openai.com:443
@@ -149,9 +149,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-50d6611c3d8e
-    specDigest: sha256:69bb517d81a33be836c732460377b6bdf912dfffce05bb05a50367cb383760e3
-    manifest: actortemplates/caller-runtime-50d6611c3d8e.yaml
+    actorTemplate: caller-runtime-94d629bc70d2
+    specDigest: sha256:72b4bf5c12b227b7fd36736bcca3187305efd9a6cb8fd477db5caac3a0f60b59
+    manifest: actortemplates/caller-runtime-94d629bc70d2.yaml
   - path: judge
     adapter:
       name: python

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:ed02401069cc775fbe89852b7e0c51b8d442e0e28e1cad838fcba71096faaf94
+  revision: sha256:9b401ea37c2a02d9f554313cc1f9d44ed1b4d6aaaa7a98c036ec8e661f1cb1f3
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -172,7 +172,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
     usedBy:
     - ""
   artifacts: []
@@ -192,8 +192,8 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
   - boundary: aide/judge
     origins:
     - https://api.openai.com:443
@@ -222,9 +222,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: chief-runtime-4813b202acae
-    specDigest: sha256:1b6e8885eabce48e1f5038e6f4f0c61db557fad1ce0da95b5edf0f0c069b68ba
-    manifest: actortemplates/chief-runtime-4813b202acae.yaml
+    actorTemplate: chief-runtime-432da397e0bb
+    specDigest: sha256:63d69d985b04fbdb8f6130f7c3ae43f7c411d539a0e66e9855d01df799d0beb6
+    manifest: actortemplates/chief-runtime-432da397e0bb.yaml
   - path: aide/judge
     adapter:
       name: python

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:08ccbf1d28203a4050a648d1306d1831ba78c8bd3c15484e2dc6448391cc8e03
+  revision: sha256:25c2ebecc18e53d44242e7fe21413795834f7450352da19dc275ad2771ad6593
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -159,7 +159,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
     usedBy:
     - ""
   artifacts: []
@@ -179,10 +179,10 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent:8085
     - https://api.anthropic.com:443
     - https://api.openai.com:443
     - https://events.example.com:443
-    - https://kagent-apply.kagent:8085
     - https://search.example.com:443
   - boundary: reviewer
     origins:
@@ -213,9 +213,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-5c646c23ea16
-    specDigest: sha256:e83c0f9e11c634135a9cf1c0dee7f6b5c87077993e246edfa6272d322303e9a1
-    manifest: actortemplates/incident-runtime-5c646c23ea16.yaml
+    actorTemplate: incident-runtime-2ad2c6a0b851
+    specDigest: sha256:8e63d801d688ba9ab649482dc5881a694b32b17725396e80c9c6aaa81cde0fc1
+    manifest: actortemplates/incident-runtime-2ad2c6a0b851.yaml
   - path: reviewer
     adapter:
       name: python

@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/aide-runtime-785598e263e7.yaml
-- actortemplates/aide-runtime-judge-054330a3467b.yaml
+- actortemplates/aide-runtime-cfc0c69256d3.yaml
+- actortemplates/aide-runtime-judge-36fe08e9dec0.yaml
 - revision.lock.yaml

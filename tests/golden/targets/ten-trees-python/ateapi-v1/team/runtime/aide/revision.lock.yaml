@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:8b5f2923aaeb434846eed53786dbf9135fcc0ef39f3f6c94d36b2718d9f5a49b
+  revision: sha256:0414e7358fcae0784ceb122b437c305aba662cfac459d37b8e1ef26898f2a078
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -127,7 +127,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -151,9 +151,15 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -165,12 +171,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
   - boundary: judge
     origins:
     - https://api.openai.com:443
@@ -209,9 +209,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-785598e263e7
-    specDigest: sha256:d1bc0612610619d085c2b2777ace7bb1dc543a2399a65091401e2f5c4bc2b747
-    manifest: actortemplates/aide-runtime-785598e263e7.yaml
+    actorTemplate: aide-runtime-cfc0c69256d3
+    specDigest: sha256:995b55bf8b86a2b7b75273f9e895762677013673b98b2ad28d60064c5186f7a8
+    manifest: actortemplates/aide-runtime-cfc0c69256d3.yaml
   - path: judge
     adapter:
       name: python
@@ -222,6 +222,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-judge-054330a3467b
-    specDigest: sha256:053063d53f74cc5b8535a207ff9e967ce1d0c5e313afaa2def8fd12b966ebafe
-    manifest: actortemplates/aide-runtime-judge-054330a3467b.yaml
+    actorTemplate: aide-runtime-judge-36fe08e9dec0
+    specDigest: sha256:b1c85e661ec6c88e39f29ec24182c9ed5dc33bf5def28caca15c82400f2484ed
+    manifest: actortemplates/aide-runtime-judge-36fe08e9dec0.yaml

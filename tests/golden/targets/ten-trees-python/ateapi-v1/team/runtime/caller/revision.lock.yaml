@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:047435b5965846e4e557788ad7b355f567f614c69fbe4341e698e65bc0e815fd
+  revision: sha256:0acd6196a5f2672dea30a13e6d3c0c4fbf468c1387d8ea7f2019ad6d2110999b
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -127,7 +127,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -151,9 +151,15 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -165,12 +171,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
   - boundary: judge
     origins:
     - https://api.openai.com:443
@@ -209,9 +209,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-5300ed9e1ed1
-    specDigest: sha256:3f3fb9a8810e5efb5cd9c8e47a6b2f4f252539dc69e675b3ad162da7d0f17dec
-    manifest: actortemplates/caller-runtime-5300ed9e1ed1.yaml
+    actorTemplate: caller-runtime-71d762b281ec
+    specDigest: sha256:e08c9000a98ca86bc46bf4138538e6e1c02e8132ac26f0205b46a356e948d6b5
+    manifest: actortemplates/caller-runtime-71d762b281ec.yaml
   - path: judge
     adapter:
       name: python
@@ -222,6 +222,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-judge-449f893f2499
-    specDigest: sha256:6fe5969c238dfcbba6421f449bcf8c521b6b71f6e8bc7dd0e6564a25ef33d42a
-    manifest: actortemplates/caller-runtime-judge-449f893f2499.yaml
+    actorTemplate: caller-runtime-judge-079f43183fd1
+    specDigest: sha256:604c9120912d8abe2b15bd5624139ebbf85ba915561d668c79670e21f7d83f09
+    manifest: actortemplates/caller-runtime-judge-079f43183fd1.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:79e34b1f617f770b42514f87a1801332e2a2f26fb95d5108515f71a95ea6c0a9
+  revision: sha256:a9ae973852ff4b94644208a0b505b6d5da95bca56a5892fa6182bfec13484119
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -190,7 +190,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -222,9 +222,15 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.openai.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.openai.com
@@ -236,12 +242,6 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
   - boundary: aide/judge
     origins:
     - https://api.openai.com:443
@@ -306,9 +306,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: chief-runtime-dbe9c2854268
-    specDigest: sha256:544e9cbaf5fa91173ea20895ebb95caca894df33aa3b449233177cac3435653d
-    manifest: actortemplates/chief-runtime-dbe9c2854268.yaml
+    actorTemplate: chief-runtime-312167c31724
+    specDigest: sha256:fc44542800339e8a0f6b08a61ae018296a2d2bd2adf2b48f8d7c8210dc9ba462
+    manifest: actortemplates/chief-runtime-312167c31724.yaml
   - path: aide/judge
     adapter:
       name: python
@@ -319,9 +319,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-87bc1d36d20f
-    specDigest: sha256:5197ce4ac1114a9cf060b5f36cd7dea8819f1daeec4f7ff75015ea2d8ec485db
-    manifest: actortemplates/chief-runtime-aide-judge-87bc1d36d20f.yaml
+    actorTemplate: chief-runtime-aide-judge-331b8e81fa9f
+    specDigest: sha256:b47e5e584644a016ab00c7d96aa8450299fffef52385f9bfe6d3a82238c115d4
+    manifest: actortemplates/chief-runtime-aide-judge-331b8e81fa9f.yaml
   - path: team
     adapter:
       name: python
@@ -335,6 +335,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: chief-runtime-team-4db40d2a5b42
-    specDigest: sha256:4694f1adc8ac71faa8d2804d35c7dfcaa4b06a3ca8e80823b9f5a38e58e0ceaf
-    manifest: actortemplates/chief-runtime-team-4db40d2a5b42.yaml
+    actorTemplate: chief-runtime-team-6526377d2ab7
+    specDigest: sha256:e959ab1a3483ac51b0cf8037bd32a7913a51be91c077edb779139f2480107685
+    manifest: actortemplates/chief-runtime-team-6526377d2ab7.yaml

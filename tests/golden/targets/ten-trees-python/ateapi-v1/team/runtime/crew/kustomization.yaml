@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/crew-runtime-701d50c38cbc.yaml
+- actortemplates/crew-runtime-dcce3b72bf24.yaml
 - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a9082713691504a655aa187e54f096d9f2dca390075f3f7616131690473988f5
+  revision: sha256:a3b9dc49eb7b0a0fe5d6fc5394260e70e1826a3be791d6338a71b48f75ba53cf
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -168,6 +168,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: crew-runtime-701d50c38cbc
-    specDigest: sha256:3dbcd1860562343687b8895f4efc7ff84f97ef160db13b8472fcd6b4b912fcf9
-    manifest: actortemplates/crew-runtime-701d50c38cbc.yaml
+    actorTemplate: crew-runtime-dcce3b72bf24
+    specDigest: sha256:2b9971926ec82cb2fcf430d0b060b4e7f3a7d03bd4e67fc656f5da9bcdb88f67
+    manifest: actortemplates/crew-runtime-dcce3b72bf24.yaml

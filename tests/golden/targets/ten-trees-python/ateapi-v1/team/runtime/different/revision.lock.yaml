@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b8addb1fc0e8cf6765bce133242a420115733aa0a2bf35440ad9ed70a9f3c0fd
+  revision: sha256:8a95b1628ed8cca03bd1629046df9d5b22f2ad2622953777a405241ef1383a39
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -232,6 +232,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: different-runtime-ebd799bcd684
-    specDigest: sha256:9ba3608e492a397554c6426fa3387a616e674e6380172cab9891bcbe8aa1a879
-    manifest: actortemplates/different-runtime-ebd799bcd684.yaml
+    actorTemplate: different-runtime-06979c61717c
+    specDigest: sha256:83f8dff04a44ce1d8e98dd34f36d1ea50140a4151346552fd17172f5bd454884
+    manifest: actortemplates/different-runtime-06979c61717c.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:575c740652834eb45dde173c70b077153e4f5634911d6ef2aa74bd4e0e594d30
+  revision: sha256:91df94d4a0d735cd3a9eb349131c00a9ba219e860dff799e9b030967609cdfcf
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -165,6 +165,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: headers-runtime-a4fadbf504d3
-    specDigest: sha256:f34ef8d8c5f51007344ece39e6c4779e3b9569374931549970b0605f7018e0c9
-    manifest: actortemplates/headers-runtime-a4fadbf504d3.yaml
+    actorTemplate: headers-runtime-b333a8f3ff5d
+    specDigest: sha256:3b50b3cfbe293e5377efd5e31c75394bc8969b6a3a25e349e3b4e2a7a246f58d
+    manifest: actortemplates/headers-runtime-b333a8f3ff5d.yaml

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/helper-runtime-3a8bebaea648.yaml
+- actortemplates/helper-runtime-3020423ead12.yaml
 - revision.lock.yaml

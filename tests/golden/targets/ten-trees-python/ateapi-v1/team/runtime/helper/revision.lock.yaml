@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cb17f0cb444f9256e5157f6aabec670f7441e42136ecdef5ae56d09f4f56d5c5
+  revision: sha256:0e0d8b0dd0fb3f10ef15246d763eccf80a18893d50ea455d7e840d2268ce464c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -132,6 +132,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: helper-runtime-3a8bebaea648
-    specDigest: sha256:2f9385cf1911bfd0c167f1f2054b20162495aebc19a2c90b279bd17fef514288
-    manifest: actortemplates/helper-runtime-3a8bebaea648.yaml
+    actorTemplate: helper-runtime-3020423ead12
+    specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
+    manifest: actortemplates/helper-runtime-3020423ead12.yaml

@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-runtime-2798e9b2fd51.yaml
-- actortemplates/incident-runtime-reviewer-f91324c89680.yaml
+- actortemplates/incident-runtime-7efaff4f937a.yaml
+- actortemplates/incident-runtime-reviewer-135e4d01e726.yaml
 - revision.lock.yaml

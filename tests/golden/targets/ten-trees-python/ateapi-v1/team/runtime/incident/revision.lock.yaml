@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1e77b861c7a2eeadb96a833ef0e5c34e6adbc2f64cf4f96ad7746455972632fa
+  revision: sha256:7372c0fd9eadac084799887f4148f9c982b8b8e96343a88606989298c5a1c783
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -175,7 +175,7 @@ spec:
     kind: RenderConfig
     name: kagent-render
     key: spec.tools.url
-    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
+    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
     usedBy:
     - ""
   artifacts: []
@@ -209,12 +209,18 @@ spec:
   egress:
   - boundary: ""
     origins:
+    - http://kagent-apply.kagent.svc.cluster.local:8085
     - https://api.anthropic.com:443
     - https://api.openai.com:443
     - https://events.example.com:443
-    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://search.example.com:443
     rules:
+    - http:
+        hostnames:
+        - kagent-apply.kagent.svc.cluster.local
+        ports:
+          numbers:
+          - 8085
     - https:
         hostnames:
         - api.anthropic.com
@@ -245,12 +251,6 @@ spec:
         ports:
           numbers:
           - 443
-    - https:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
     - https:
         hostnames:
         - search.example.com
@@ -304,9 +304,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-2798e9b2fd51
-    specDigest: sha256:54e31724c4d57d1ed0c3afba82ffdf6a7868bc248371dd6b9cfdae5ccc6d210b
-    manifest: actortemplates/incident-runtime-2798e9b2fd51.yaml
+    actorTemplate: incident-runtime-7efaff4f937a
+    specDigest: sha256:eea5015f04804799c7c0660d2a502672fda41562bf1a2dfef7ffd0df14df8d3f
+    manifest: actortemplates/incident-runtime-7efaff4f937a.yaml
   - path: reviewer
     adapter:
       name: python
@@ -317,6 +317,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-runtime-reviewer-f91324c89680
-    specDigest: sha256:669b878b19bfdbc182ae58a455c5e569aa7572ded107c02b6422338264063d40
-    manifest: actortemplates/incident-runtime-reviewer-f91324c89680.yaml
+    actorTemplate: incident-runtime-reviewer-135e4d01e726
+    specDigest: sha256:7eed15d216aaeacd83ded2ccc583e73f61a9dcef153d0ff5a7496b70ed86c7ca
+    manifest: actortemplates/incident-runtime-reviewer-135e4d01e726.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b1c48fbfea6a71510dda19eb36e864a115d9ab834e3c56afa806f4eb91e72814
+  revision: sha256:247ca3b264a3076779fc687db5c0a1d3c1889719e482c061417b6a3eac469175
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -146,6 +146,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: judge-runtime-6525dcb35b6e
-    specDigest: sha256:e20bfc54946985487a8b9f63e314057cac8a8b691fa9a4da60600657619739cd
-    manifest: actortemplates/judge-runtime-6525dcb35b6e.yaml
+    actorTemplate: judge-runtime-6a53d44c1213
+    specDigest: sha256:36d8f96435f4e8547965b901112549d2b0e7cccb9e04eb1c6fe3585659c668df
+    manifest: actortemplates/judge-runtime-6a53d44c1213.yaml

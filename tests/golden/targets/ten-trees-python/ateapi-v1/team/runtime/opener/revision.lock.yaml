@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:00f93cf2820b8ee2d420e956f9d09c0c7e5d45f16f9a7a23a789d4609cfc3d29
+  revision: sha256:98992501e30c439ca59c0afe5d0b4b50aaca7af8719fc3ddbdcaf425416d6b6a
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -160,6 +160,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: opener-runtime-820d34a26baa
-    specDigest: sha256:53ec5fdba02e90610b47aa60d4f8152df938b537a4d804c6e92cfbbc2705e838
-    manifest: actortemplates/opener-runtime-820d34a26baa.yaml
+    actorTemplate: opener-runtime-532bddc43e72
+    specDigest: sha256:c439d3a6cb3afdd5b5d684a973e17391c76757f1b4929a727b246b024402df06
+    manifest: actortemplates/opener-runtime-532bddc43e72.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2d3899fadad1dc76a5647dcea39f446e26eb9fecd0adb305ed93261cf578a8d0
+  revision: sha256:0e3b98d519b94c1ddb92d2bba987391d0016885c6e06006a5b345317935ba882
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -171,6 +171,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: pair-runtime-4255802ddb98
-    specDigest: sha256:7ac31a9eebb07093c43099e55b3ef67b4f5fd6da6caf8c59ed42798c85db5aca
-    manifest: actortemplates/pair-runtime-4255802ddb98.yaml
+    actorTemplate: pair-runtime-3818f913431a
+    specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
+    manifest: actortemplates/pair-runtime-3818f913431a.yaml

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/plain-runtime-fd62d12b15a4.yaml
+- actortemplates/plain-runtime-3af89d87444c.yaml
 - revision.lock.yaml

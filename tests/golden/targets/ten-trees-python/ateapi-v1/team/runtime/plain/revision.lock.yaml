@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:dd2f5ed601d54b6d48f37d5d3071c137825117c92a18a5393e6dd74b5d2cbeac
+  revision: sha256:c03d85e58ebf95fd00b29b9b5c61568193725a7b9d6c4caa45c4c225cafb4360
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -132,6 +132,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: plain-runtime-fd62d12b15a4
-    specDigest: sha256:c51437c06cfad0366c717df5a4165906f88f79c51539d840b41a39b8a8c5dcc5
-    manifest: actortemplates/plain-runtime-fd62d12b15a4.yaml
+    actorTemplate: plain-runtime-3af89d87444c
+    specDigest: sha256:cf79917115dea34cecb21e240de7cf2364ef9728cb506441889782e98f3bb29a
+    manifest: actortemplates/plain-runtime-3af89d87444c.yaml

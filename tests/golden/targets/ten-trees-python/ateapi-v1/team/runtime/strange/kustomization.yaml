@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/strange-runtime-d049dcb9b9d7.yaml
+- actortemplates/strange-runtime-145cb4de7d60.yaml
 - revision.lock.yaml

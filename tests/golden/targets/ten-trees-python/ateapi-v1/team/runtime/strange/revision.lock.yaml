@@ -9,7 +9,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:ca269b0d9ff4b150f3353e16847628318bea1d9f65a5d47da790882eb4b00e63
+  revision: sha256:7554448a6e0b70a4fa1bd76e6fc696d1334bd29ce9b04fe1474317e4b5a207d4
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -135,6 +135,6 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: strange-runtime-d049dcb9b9d7
-    specDigest: sha256:6c6582670ccd3ffaaebc022db5462ab5a38489c5ecb30b79af6e20d7ad315e38
-    manifest: actortemplates/strange-runtime-d049dcb9b9d7.yaml
+    actorTemplate: strange-runtime-145cb4de7d60
+    specDigest: sha256:420196c06a6b6c06e005ff2a5de7361a7808c8cc552b9284793a59ba0af090ce
+    manifest: actortemplates/strange-runtime-145cb4de7d60.yaml

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/templated-runtime-9f1b5b2db8dc.yaml
+- actortemplates/templated-runtime-3efb73d4495d.yaml
 - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:60a8c015ae6372933833693eec187c1e3d4d4148be27b7dafaaef8a91e2b8534
+  revision: sha256:21c1152e5bdcd6cf62fc8b17998ef40370d44725a55fff709c56b98a1ef115d7
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -154,6 +154,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: templated-runtime-9f1b5b2db8dc
-    specDigest: sha256:1a1ac4750a5132952857212e7c447dde96f9eebaefc8e092a10821c575e9a228
-    manifest: actortemplates/templated-runtime-9f1b5b2db8dc.yaml
+    actorTemplate: templated-runtime-3efb73d4495d
+    specDigest: sha256:683f131710c5c5d81d20dd85d1e3752f4877f29d1cf47ad8d498059127622f97
+    manifest: actortemplates/templated-runtime-3efb73d4495d.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4f26d3a0d25358f5bf4c46c92371afb5a4777f8f28dab0febeedbcea97471d2c
+  revision: sha256:5b72930d2b9f6e62e4c16447804ace49a62fe12a4fc17cde398db741ec8e0e5c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -135,6 +135,6 @@ spec:
     - modelOptions=Anthropic.maxTokens
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: thinker-runtime-24fa2e622deb
-    specDigest: sha256:87dbf180818bfe77b126b23aea2ea14a8995db89782b7b950859256c92a4571d
-    manifest: actortemplates/thinker-runtime-24fa2e622deb.yaml
+    actorTemplate: thinker-runtime-1b1a468edd78
+    specDigest: sha256:5fa9fd180d7b68563f26e079064b2ca58acfc07551a9ee534e2b0e192730a6fa
+    manifest: actortemplates/thinker-runtime-1b1a468edd78.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c7a23c5aa34ad055a0d6d7558ecdd6e9d08f0a38d62d8f6e0854ae1637ceb079
+  revision: sha256:f9dcf5042355df0fdc6d94ba39c1d92ad5176fe86957598fef1e842750174e5a
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -178,6 +178,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: twice-runtime-c8bd9d32539a
-    specDigest: sha256:78e34d614c9d68e3f8507706fec334a435359a06df3d60112ac9e9933b9a059e
-    manifest: actortemplates/twice-runtime-c8bd9d32539a.yaml
+    actorTemplate: twice-runtime-a66529044fe2
+    specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
+    manifest: actortemplates/twice-runtime-a66529044fe2.yaml

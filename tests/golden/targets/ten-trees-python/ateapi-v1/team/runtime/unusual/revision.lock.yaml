@@ -9,7 +9,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:46b7de3b39d95578e96e76c01a711cfb635923bd1b712dbf722ebcfa0cbefb8f
+  revision: sha256:48b56f414303c9b149f4fe350b931e228dc2539b703bd7e45dbf90281341ba0d
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -158,6 +158,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: unusual-runtime-c6c410a1fbf0
-    specDigest: sha256:98b145b09573e1a4e4b9a43dac879378c0a3d384ad56a3129e150e6b4c73a766
-    manifest: actortemplates/unusual-runtime-c6c410a1fbf0.yaml
+    actorTemplate: unusual-runtime-e4e28c89296f
+    specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
+    manifest: actortemplates/unusual-runtime-e4e28c89296f.yaml

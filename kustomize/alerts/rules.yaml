@@ -1,0 +1,55 @@
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: kagent-apply
+spec:
+  groups:
+  - name: kagent-apply
+    rules:
+    - alert: KagentApplyPollingStalled
+      expr: time() - max(kagent_apply_ref_read_timestamp_seconds) > 600
+      labels: {severity: warning}
+      annotations:
+        summary: New commits are not being picked up.
+    - alert: KagentApplyInstanceStuck
+      expr: max(kagent_apply_instances{state="CREATING"}) > 0
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: An instance is stuck in CREATING.
+    - alert: KagentApplyRevisionNotServed
+      expr: max(kagent_apply_agents{state!="serving"}) > 0
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: A committed revision is not being served.
+    - alert: KagentApplyTasksFailing
+      expr: sum(rate(kagent_apply_tasks_total{state="FAILED"}[10m])) / sum(rate(kagent_apply_tasks_total[10m])) > 0.2
+      labels: {severity: warning}
+      annotations:
+        summary: Many turns fail. Search the log for `task failed`.
+    - alert: KagentApplyDatabaseErrors
+      expr: rate(kagent_apply_store_errors_total[5m]) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: Database calls are failing.
+    - alert: KagentApplySubstrateUnreachable
+      expr: rate(kagent_apply_compute_calls_total{code="UNAVAILABLE"}[5m]) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: Substrate is unreachable.
+    - alert: KagentApplySubstrateDenied
+      expr: increase(kagent_apply_operations_total{outcome="denied"}[10m]) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: Substrate rejects the server's credentials or API version.
+    - alert: KagentApplyLeaseTakeovers
+      expr: increase(kagent_apply_leases_taken_over_total[1h]) > 10
+      labels: {severity: warning}
+      annotations:
+        summary: Replicas keep stopping during operations.
+    - alert: KagentApplyAuditGaps
+      expr: increase(kagent_apply_audit_write_failures_total[1h]) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: The audit log has gaps.
