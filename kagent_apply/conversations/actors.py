@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -23,20 +24,35 @@ from kagent_apply.backends.substrate.driver import (
     DriverLookup,
     Route,
 )
+from kagent_apply.backends.substrate.templates import runs_kagent_runtime
 from kagent_apply.backends.substrate.transport import FileStamp, open_async_channel, tls_stamp
+from kagent_apply.background import FailureLog
 from kagent_apply.instances.lease import system_clock
 from kagent_apply.instances.workers import start_together
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverError,
     DriverRejectedError,
+    DriverUnavailableError,
     PoolFullError,
+    StartFailedError,
 )
-from kagent_apply.model.instance import AgentName, Instance, PreparedMember, PreparedRevision
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    PreparedMember,
+    PreparedRevision,
+    admits_messages,
+)
 from kagent_apply.store.sql import SqlStore
 from kagent_runtime.protocol import ACTOR_HEADER, ActorClient
 
 T = TypeVar("T")
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+_DELETE_FAILURES: Final = FailureLog("cannot delete an Actor that is no longer used")
 
 _THREADS: Final = 32
 _READ_SECONDS: Final = 60.0
@@ -92,7 +108,7 @@ class Actors:
         Raises AioRpcError if the actor does not answer.
         """
         async with self._lock(instance, path):
-            name, member, route = await self._run(partial(self._wake, instance, path))
+            name, member, route = await self._run(partial(self._wake_or_replace, instance, path))
         async with self._channel(route) as channel:
             client = ActorClient(channel, [(ACTOR_HEADER, f"{name.atespace}/{name.name}")])
             if member.skills:
@@ -121,6 +137,46 @@ class Actors:
         if revision is None:
             raise ActorGoneError("the instance was deleted", _RECREATE_HINT)
         return revision
+
+    def _wake_or_replace(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
+        # One failure may be just a slow start, or mean that `instance` was read before a replacement.
+        with suppress(StartFailedError, ActorGoneError):
+            return self._wake(instance, path)
+        instance = self._store.instance(InstanceName(instance.agent.namespace, instance.id)) or instance
+        try:
+            return self._wake(instance, path)
+        except StartFailedError:
+            members = self._revision(instance.agent, instance.revision).members
+            prepared = next(member for member in members if member.path == path)
+            if not (runs_kagent_runtime(prepared) and admits_messages(instance.status)):
+                raise
+        return self._wake(self._replace_actor(instance, prepared), path)
+
+    def _replace_actor(self, instance: Instance, prepared: PreparedMember) -> Instance:
+        """Give a member whose snapshot does not start a new actor, which then catches up from the store.
+
+        For example, a memory snapshot that was taken after the runtime had exited can never be restored.
+        """
+        driver = self._drivers(self._revision(instance.agent, instance.revision).target)
+        old = _find_actor(driver, instance, prepared.path)
+        # The stored actor must exist at every moment, so its replacement takes the other of two names.
+        name = old.name.name.removesuffix("-r") if old.name.name.endswith("-r") else f"{old.name.name}-r"
+        new_name = ActorName(old.name.atespace, name)
+        if leftover := driver.actor(new_name, _READ_SECONDS):
+            driver.delete(leftover, self._timeout)
+        new = driver.create(new_name, prepared, self._timeout)
+        members = tuple(
+            replace(member, actor=name, uid=new.uid) if member.path == prepared.path else member
+            for member in instance.members
+        )
+        stored = self._store.replace(instance, replace(instance, members=members), None)
+        with _DELETE_FAILURES:
+            driver.delete(old if stored else new, self._timeout)
+        if stored is None:
+            raise DriverUnavailableError("the instance changed while its agent was restarting", "retry")
+        _LOGGER.warning("replaced an Actor whose snapshot does not start", extra={"instance": instance.id})
+        self._reverted.add(new_name)
+        return stored
 
     def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
         revision = self._revision(instance.agent, instance.revision)

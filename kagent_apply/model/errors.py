@@ -123,6 +123,10 @@ class DriverRejectedError(DriverError):
     """
 
 
+class StartFailedError(DriverRejectedError):
+    """An actor crashed while Substrate was starting it from its snapshot."""
+
+
 class GoldenSnapshotError(DriverRejectedError):
     """Substrate could not start and snapshot an ActorTemplate. The cause may be the image or the cluster."""
 

@@ -197,7 +197,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes.
+    """One actor of an instance. `uid` is empty until Substrate assigns it, and changes only with `actor`.
 
     In a fork, `source` is the snapshot from which the actor starts. While the instance moves to a new
     revision, `previous_template` names the old ActorTemplate, which the actor may still be using.

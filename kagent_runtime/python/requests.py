@@ -41,7 +41,8 @@ class ModelCaller(Caller):
             TurnError: The model failed.
         """
         self.text = ""
-        origin = request.context.origin
+        # A fork of a memory snapshot must not use the connections of the original.
+        origin = f"{self.turn.conversation} {request.context.origin}"
         if origin not in self._clients:
             self._clients[origin] = create_model(request.context.model, stream=self._stream)
         model = self._clients[origin]

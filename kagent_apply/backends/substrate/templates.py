@@ -136,6 +136,12 @@ def template_variables(member: PreparedMember) -> dict[str, str]:
     return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
 
 
+def runs_kagent_runtime(member: PreparedMember) -> bool:
+    """Return whether a sandbox's command is kagent-runtime, which can restore its turns from the store."""
+    container = _read_document(member.manifest, member.actor_template)["spec"]["containers"][0]
+    return any(word.rpartition("/")[2] == "kagent-runtime" for word in container.get("command", ()))
+
+
 def storage_layout(member: PreparedMember) -> object:
     """Return the volumes, mounts and snapshot location of a sandbox's ActorTemplate, for comparison."""
     spec = _read_document(member.manifest, member.actor_template)["spec"]

@@ -43,6 +43,7 @@ from kagent_apply.model.errors import (
     DriverRejectedError,
     DriverUnavailableError,
     GoldenSnapshotError,
+    StartFailedError,
 )
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
@@ -142,9 +143,7 @@ class V1Driver(ControlDriver):
         if actor.state is not ActorState.RUNNING:
             actor = self.resume(self.restrict(actor, member, timeout), timeout)
         if actor.state is not ActorState.RUNNING:
-            raise DriverRejectedError(
-                "the agent crashed while starting", "check the Actor's log in Substrate"
-            )
+            raise StartFailedError("the agent crashed while starting", "check the Actor's log in Substrate")
         return self._router, reverted
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:

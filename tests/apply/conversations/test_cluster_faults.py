@@ -175,7 +175,8 @@ class Cluster:
         return f"Did {request.prompt}"
 
     def _actors(self) -> list[str]:
-        return [f"ai-{self.id}{suffix}" for suffix in self.victims]
+        wanted = [f"ai-{self.id}{suffix}" for suffix in self.victims]
+        return [name for _, name in list(self.control.actors) if name.removesuffix("-r") in wanted]
 
     def _send(self, text: str, task_id: str = "") -> Task:
         return self.client.send(NAMESPACE, self.id, text, task_id=task_id)
@@ -296,6 +297,7 @@ def run_faults(cluster: Cluster, seed: str, count: int) -> None:
         fault, moment = faults[step % len(faults)], moments[step % len(moments)]
         cluster.victims = rng.choice([[""], ["-1"], ["", "-1"]])
         cluster.control.failing_reverts = rng.randrange(2)
+        cluster.control.saves_exited = rng.random() < 0.3
         print(step, fault.__name__, moment.__name__, cluster.victims)
         moment(fault)
         if fault == cluster.drain:  # The worker goes away once the server has suspended its actors.
@@ -329,3 +331,15 @@ def test_user_is_told_that_a_dedicated_agent_was_restored(forker: ForkServer, tm
         cluster.victims = ["-1"]
         cluster.exit_runtime()
         assert "`helper`" in str(cluster.message().metadata[NOTICES_KEY])
+
+
+def test_actor_whose_snapshot_does_not_start_is_replaced(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0)
+        cluster.control.saves_exited = True
+        cluster.message()
+        for _ in range(2):
+            cluster.exit_runtime()
+            cluster.message()
+        cluster.client.delete(NAMESPACE, cluster.id)
+        assert (cluster.control.calls.count("CreateActor"), cluster.control.actors) == (6, {})

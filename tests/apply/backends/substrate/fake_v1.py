@@ -57,6 +57,8 @@ class V1Control(FakeControl):
         self.golden = True
         self.failing_goldens = 0
         self.failing_reverts = 0
+        self.saves_exited = False  # The real server of June does, and then cannot restore the snapshot.
+        self._unrestorable: set[str] = set()
         self.sandboxes = Sandboxes()
         self.moving = threading.RLock()
         self.preview_gates = {"PerTemplateSnapshotLocation"}
@@ -234,12 +236,17 @@ class V1Control(FakeControl):
             state = actor.status.state
             if state not in allowed:
                 raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {state}")
+            if method == "ResumeActor" and actor.metadata.uid in self._unrestorable:
+                _put(actor, CRASHED)
+                raise StatusError("INTERNAL", "while running `runsc restore`: exit status 128")
             if method == "ResumeActor" and state != RUNNING:
                 template = self.templates.get(_key(actor.actor_template), api.ActorTemplate())
                 self.sandboxes.start(ref.name, template)
             elif method == "SuspendActor" and state != SUSPENDED and not self.sandboxes.save(ref.name):
-                _put(actor, CRASHED)
-                raise StatusError("INTERNAL", "the actor crashed")
+                if not self.saves_exited:
+                    _put(actor, CRASHED)
+                    raise StatusError("INTERNAL", "the actor crashed")
+                self._unrestorable.add(actor.metadata.uid)
             elif method == "RevertActor":
                 self.sandboxes.discard(ref.name)
                 if self.failing_reverts:
