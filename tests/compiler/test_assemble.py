@@ -93,9 +93,9 @@ def test_includes_dedicated_agents_of_shared_children() -> None:
 def test_egress_is_sorted_and_unique() -> None:
     lead = template("lead", f"tools: [{MCP}, {agent('near', of='x')}, {agent('far', 'Dedicated', of='x')}]")
     assert bundle(lead, template("x"), SERVER).egress == (
+        "http://kagent-apply.kagent:8085",
         *CONTROLLER,
         OLLAMA,
-        "http://kagent-apply.kagent:8085",
         "https://mcp.example.com:443",
     )
     assert bundle(lead, template("x"), SERVER, path="far").egress == (*CONTROLLER, OLLAMA)

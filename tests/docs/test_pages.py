@@ -17,6 +17,7 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--agents",
     "--filter",
     "--force-conflicts",
+    "--prune",
     "--server-side",
     "--ingress-allowed-spiffe-ids",
     "--preview",
