@@ -25,6 +25,9 @@ inputs:
   fail-on:
     description: Fail on a risky change (`risk`), on any gain in access (`widening`), or `never`
     default: risk
+  author-may-approve:
+    description: Whether the author of a pull request may add the approval label. This suits a repository with one maintainer.
+    default: "false"
   approval-label:
     description: Label with which a reviewer approves widening changes. A later push needs a new approval
     default: agent-access-approved
@@ -69,6 +72,7 @@ runs:
       INPUT_DOWNLOAD_CHARTS: ${{ inputs.download-charts }}
       INPUT_FAIL_ON: ${{ inputs.fail-on }}
       INPUT_APPROVAL_LABEL: ${{ inputs.approval-label }}
+      INPUT_AUTHOR_MAY_APPROVE: ${{ inputs.author-may-approve }}
       PULL_LABEL_ADDED: ${{ github.event.action == 'labeled' && github.event.label.name || '' }}
       PULL_LABELED_BY: ${{ github.event.sender.login }}
       PULL_AUTHOR: ${{ github.event.pull_request.user.login }}

@@ -22,13 +22,14 @@ from kagent_render.common.diagnostics.model import serialize_diagnostic
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.review.annotations import format_annotations
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
 from kagent_render.review.model import Review, review_to_json
 from kagent_render.review.text import format_text
 from kagent_render.sources.git.repository import RepositoryError, resolve_commit_id
 
-FORMATS = ("text", "json", "markdown", "html")
+FORMATS = ("text", "json", "markdown", "html", "github")
 
 
 @click.command(cls=Command)
@@ -57,8 +58,8 @@ def command(
     """Show how agents changed between two revisions, and whether they gain access.
 
     By default, this compares the last commit with the working tree, or with the index if you pass `--staged`.
-    As in `git diff`, `main...` compares the current commit with its merge base with `main`. If the last
-    argument is a directory instead of a revision, it has the same effect as `--path`.
+    `diff main` starts from the merge base with `main`, and `main...` also ignores uncommitted edits. If the
+    last argument is a directory instead of a revision, it has the same effect as `--path`.
     """
     last = head or base
     if last and options.path == Path() and _names_directory(last):
@@ -105,7 +106,9 @@ def _print_review(review: Review, options: CliOptions) -> None:
         print_diagnostics(RootReport(group.root, (), group.errors, ()), options)
     if options.format == "text":
         color = use_color(options.color_mode, sys.stdout)
-        click.echo("\n".join(format_text(review, Style(color))), color=color)
+        click.echo("\n".join(format_text(review, Style(color), verbose=options.verbose)), color=color)
+    elif options.format == "github":
+        click.echo("".join(f"{command}\n" for command in format_annotations(review)), nl=False)
     elif options.format == "markdown":
         click.echo(format_markdown(review, options.max_size), nl=False)
     else:

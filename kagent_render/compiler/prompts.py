@@ -8,12 +8,12 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
-from kagent_render.common.values import value_class
-from kagent_render.compiler.gotemplate.errors import (
+from kagent_render.common.gotemplate.errors import (
     TemplateError,
     TemplateExecutionError,
     TemplateSyntaxError,
 )
+from kagent_render.common.values import value_class
 from kagent_render.manifests.external import report_missing
 from kagent_render.manifests.hub import AgentTemplate, ConfigMap, ConfigMapKeyRef, McpBinding, PromptSource
 
@@ -110,7 +110,7 @@ def _source_keys(
 
 def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tuple[str, tuple[str, ...]]:
     # Most prompts are plain text, so import the template engine only when needed.
-    from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
+    from kagent_render.common.gotemplate.exec import TemplateContext, parse_template
 
     context: TemplateContext = {
         "AgentTemplateName": template.name,

@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.external import STAND_IN_PATH, report_missing
+from kagent_render.manifests.external import STAND_IN_PATH, report_missing, tolerate_missing
 from kagent_render.manifests.hub import (
     KAGENT_V1,
     AgentBinding,
@@ -60,8 +60,7 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
             tables[attribute][*scope, name] = _create(kind, name, referrer, inventory)
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
-        message = f"{error.message}; the lock records only the object's name, not its contents"
-        warnings.append(replace(error, message=message, severity=Severity.WARNING))
+        warnings.append(tolerate_missing(error, kind, name))
     return replace(inventory, **tables), warnings  # type: ignore[arg-type]
 
 

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import EntryPoint
@@ -90,6 +91,16 @@ def report_missing(
     else:
         hint = f"commit its manifest or, if something else installs it, copy it to `{EXTERNAL_DIRECTORY}/`"
     return referrer.diagnostic(reason, field, message, hint=hint)
+
+
+def tolerate_missing(error: Diagnostic, kind: str, name: str) -> Diagnostic:
+    """Downgrade the result of `report_missing` for an agent that kagent's controller runs.
+
+    Using the objects of kagent's chart is normal, so that is only a note, and a hook stays silent.
+    """
+    severity = Severity.INFO if name.rpartition("/")[2] in _CHART_OBJECTS.get(kind, ()) else Severity.WARNING
+    message = f"{error.message}; the lock records only the object's name, not its contents"
+    return replace(error, message=message, severity=severity)
 
 
 def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic]:

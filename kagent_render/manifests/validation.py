@@ -110,7 +110,7 @@ def validate_document(
     for field, namespace in namespaces.items():
         if validated is not None and namespace != document.ref.namespace:
             _value_at(spec, field[len(SPEC) : -1])["namespace"] = namespace
-            validated = _qualify(validated, field[len(SPEC) : -1], namespace)
+            validated = _qualify(validated, field[len(SPEC) : -1], str(namespace))
     diagnostics += (_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems])
     diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
     return (

@@ -51,6 +51,9 @@ from kagent_render.sources.readers import GitIndex, GitRevision, WorkTree
 if TYPE_CHECKING:
     from kagent_render.sources.environments import Environment
 
+EMPTY_TREE: Final = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
+"""Git's ID of a tree without files. As a revision, it stands for the time before the first commit."""
+
 _MAX_NAMED_PROJECTS: Final = 5
 
 _CONFLICT_MARKER: Final = b"<<<<<<< "
@@ -224,6 +227,8 @@ def _find_repository(options: RunOptions) -> tuple[Path | None, Path]:
 
 
 def _open_reader(options: RunOptions, base: Path) -> Reader:
+    if options.revision == EMPTY_TREE:
+        return MemoryFiles({})
     try:
         if options.revision is not None:
             return GitRevision(base, options.revision)

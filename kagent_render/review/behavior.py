@@ -8,12 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from kagent_render.manifests.objects import walk_fields
 from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
 from kagent_render.pipeline.results import RootReport
-from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.changes import MAX_VALUE_CHARS, ChangeKind, Patch
 from kagent_render.review.model import CaseChange
 from kagent_render.review.snapshot import RootSnapshot
-from kagent_render.review.textdiff import unified_diff
+from kagent_render.review.textdiff import redact_lines, unified_diff
 
 _STATUSES = {"passed": "passes", "failed": "fails", "other model": "ran with another model"}
 
@@ -39,7 +40,32 @@ def compare_tests(root: str, before: RootSnapshot | None, after: RootSnapshot | 
                 notes.append("passed before" if earlier.transcript.passed else "failed before")
             notes += [] if lines else ["same transcript"]
         patch = Patch("", ChangeKind.CHANGED, lines)
-        yield CaseChange(root, case.agent, case.spec.name, status, ", ".join(notes), patch)
+        yield CaseChange(
+            root,
+            case.agent,
+            case.spec.name,
+            status,
+            ", ".join(notes),
+            patch,
+            _summarize(earlier, case) if lines else "",
+        )
+
+
+def _summarize(earlier: AgentCase | None, case: AgentCase) -> str:
+    """Say how the agent's tool calls changed or, if they did not, why the test fails."""
+    old, new = _list_calls(earlier), _list_calls(case)
+    parts = []
+    if earlier and earlier.transcript:
+        parts += [f"now also calls {', '.join(sorted(new - old))}"] if new - old else []
+        parts += [f"no longer calls {', '.join(sorted(old - new))}"] if old - new else []
+    failures = case.transcript.failures if case.transcript else []
+    return "; ".join(redact_lines(parts or failures[:1]))[:MAX_VALUE_CHARS]
+
+
+def _list_calls(case: AgentCase | None) -> set[str]:
+    turns = case.transcript.turns if case and case.transcript else []
+    # A call is recorded as the tool's name, a space and its arguments.
+    return {str(call).partition(" ")[0] for field, call in walk_fields(turns) if field[-1] == "call"}
 
 
 def _read_cases(side: RootSnapshot | None) -> dict[str, AgentCase]:
@@ -53,4 +79,5 @@ def _define(case: AgentCase) -> object:
 
 
 def _strip_digest(text: str) -> str:
-    return re.sub(r"\A#.*\ndigest: .*\n", "", text)
+    # The status is shown beside the diff. In it, an added `passed: false` would be green.
+    return re.sub(r"(?m)\A#.*\ndigest: .*\n|^passed: .*\n", "", text)

@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
 from kagent_render.common.diagnostics.wording import format_size
 from kagent_render.compiler.agentplugin.lock import AgentLock
@@ -19,6 +19,7 @@ from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review import topics
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
+from kagent_render.review.fields import combine, compare_fields
 from kagent_render.review.hidden import adds_hidden_text, reveal
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
@@ -152,7 +153,8 @@ class Change:
     detail: str = ""
     is_critical: bool = False
     is_risky: bool = False
-    ability: Mapping[str, object] | None = dataclasses.field(default=None, compare=False)
+    needs_approval: bool = False
+    ability: Mapping[str, Any] | None = dataclasses.field(default=None, compare=False)
 
     @property
     def widens(self) -> bool:
@@ -244,7 +246,7 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
                 " | ".join(pair)
                 for pair in ((other.value, fact.value), (other.fingerprint, fact.fingerprint))
             )
-            by_key[fact.key] = replace(fact, value=value, fingerprint=fingerprint)
+            by_key[fact.key] = replace(fact, value=value, fingerprint=fingerprint, field=None)
     return by_key
 
 
@@ -256,7 +258,7 @@ def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) ->
     server was added or removed.
     """
     for key, fact in facts.items():
-        is_routine = fact.topic.implied_by_scope or fact.project_wide
+        is_routine = fact.topic.implied_by_scope or fact.is_routine
         if key not in others and (fact.scope in scopes or not is_routine):
             yield fact
 
@@ -266,12 +268,21 @@ def change_sort_key(change: Change) -> tuple[object, ...]:
     return not change.widens, not change.is_critical, change.path, RANK[change.topic.name], change.name
 
 
+def _classify_field(old: Fact | None, new: Fact | None) -> Effect | None:
+    """Classify a setting by the table in `fields.py`. Return None for any other property."""
+    facts = [fact for fact in (old, new) if fact]
+    if not facts[0].field or any(fact.topic != topics.SETTING or not fact.field for fact in facts):
+        return None
+    before, after = (fact.field[1] if fact and fact.field else None for fact in (old, new))
+    return combine(change.effect for change in compare_fields(before, after, facts[0].field[0]))
+
+
 def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
     """Decide how a property that exists only in the new version affects the agent's access.
 
     Injecting a credential into a request header is neutral if the runtime already had that credential.
     """
-    effect = fact.topic.rule.added.classify("", fact.value)
+    effect = _classify_field(None, fact) or fact.topic.rule.added.classify("", fact.value)
     if fact.topic == BINDING and any(
         path == fact.path and value and fact.value.endswith(value) for path, value in credentials
     ):
@@ -282,7 +293,7 @@ def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tu
 
 
 def _classify_removed(fact: Fact, new_scopes: set[str]) -> Change:
-    effect = fact.topic.rule.removed.classify(fact.value, "")
+    effect = _classify_field(fact, None) or fact.topic.rule.removed.classify(fact.value, "")
     if fact.scope not in new_scopes and effect is Effect.WIDENS:
         effect = Effect.NEUTRAL
     return _make_change(fact, None, ChangeKind.REMOVED, effect)
@@ -292,7 +303,9 @@ def _classify_changed(old: FactsByKey, new: FactsByKey) -> Iterator[Change]:
     for key in old.keys() & new.keys():
         before, after = old[key], new[key]
         if (before.value, before.fingerprint) != (after.value, after.fingerprint):
-            effect = before.topic.rule.changed.classify(before.value, after.value)
+            effect = _classify_field(before, after) or before.topic.rule.changed.classify(
+                before.value, after.value
+            )
             yield _make_change(before, after, ChangeKind.CHANGED, effect)
 
 
@@ -314,7 +327,12 @@ def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: E
     if new and adds_hidden_text(old.value if old else "", new.value):
         effect, note = Effect.WIDENS, HIDDEN_TEXT_NOTE
     change = Change(fact.topic, fact.path, fact.name, kind, effect, before, after, patches, note)
-    return replace(change, detail=fact.detail, is_critical=fact.is_critical and change.widens)
+    return replace(
+        change,
+        detail=fact.detail,
+        is_critical=fact.is_critical and change.widens,
+        needs_approval=fact.needs_approval,
+    )
 
 
 def _needs_line_diff(topic: Topic, *facts: Fact | None) -> bool:

@@ -20,9 +20,10 @@ from kagent_render.manifests.objects import get_field, is_input
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, Patch
 from kagent_render.review.entrypoints import find_new_place, unconfirmed
-from kagent_render.review.fields import combine, compare_fields, yaml_diff
+from kagent_render.review.fields import FieldChange, combine, compare_fields, yaml_diff
 from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.topics import Effect
+from kagent_render.review.wording import format_list
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.kinds import Source
 from kagent_render.sources.references import ANY, RBAC_GROUP, list_references
@@ -291,7 +292,7 @@ def describe_edit(
             "kagent.dev"
         )
         effects = [Effect.WIDENS if can_restrict else Effect.NARROWS]
-        is_risky = can_restrict
+        is_risky, fields = can_restrict, []
     else:
         fields = list(compare_fields(old or {}, new))
         effects, is_risky = [field.effect for field in fields], any(field.is_risky for field in fields)
@@ -315,8 +316,21 @@ def describe_edit(
         None,
         patches,
         note,
+        detail=_name_fields(fields),
         is_risky=is_risky,
     )
+
+
+def _name_fields(fields: Sequence[FieldChange]) -> str:
+    """Name the first few changed fields, starting with the risky ones."""
+    ordered = sorted(fields, key=lambda field: (not field.is_risky, field.effect is not Effect.WIDENS))
+    paths = (
+        re.sub(r"(\[\])?(\.(name|value|valueFrom\..*|key|limits|requests))?$", "", field.path)
+        for field in ordered
+    )
+    # The name of an annotation or a file has dots of its own.
+    parents = r"^(data\.|.*\b(annotations|labels)\.|.*\.)"
+    return format_list((re.sub(parents, "", path) for path in paths if path != _SECRET_DIGEST), 4)
 
 
 def _title(document: Document) -> str:

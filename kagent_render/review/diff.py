@@ -30,6 +30,7 @@ from kagent_render.pipeline.check import has_tests
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
+    EMPTY_TREE,
     missing_project_hint,
     open_existing_roots,
     open_repository_files,
@@ -37,6 +38,7 @@ from kagent_render.pipeline.roots import (
 )
 from kagent_render.review.access.comparison import AccessComparison
 from kagent_render.review.access.risk import mark_risks
+from kagent_render.review.annotations import list_edited_lines
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.dependencies import Dependencies, compare_manifests
 from kagent_render.review.deployed import (
@@ -58,6 +60,8 @@ from kagent_render.review.model import (
     SubjectType,
     compare_subject,
 )
+from kagent_render.review.refusals import add_warnings, find_new_warnings
+from kagent_render.review.renames import renamed
 from kagent_render.review.sides import AgentVersion, Match, Side, match_agents
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -69,7 +73,15 @@ from kagent_render.review.snapshot import (
 )
 from kagent_render.review.unmodeled import compare_unmodeled
 from kagent_render.review.unreviewed import find_unreviewed
-from kagent_render.sources.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
+from kagent_render.sources.git.repository import (
+    RepositoryError,
+    find_work_tree_root,
+    has_no_commits,
+    is_bare,
+    merge_base,
+    read_commit_ids,
+    resolve_commit_id,
+)
 from kagent_render.sources.inventory import complete_both
 
 
@@ -84,6 +96,7 @@ def diff_revisions(
 
     Args:
         base: A revision, or a range such as `a..b` or `a...b`, as in `git diff`. Defaults to HEAD.
+            Without `head`, its merge base with HEAD is used.
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for projects and how to compile them.
         progress: Called with a description of each step.
@@ -124,9 +137,17 @@ def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> t
     after = SideRef("the index" if options.staged else "the working tree")
     if second is not None:
         after = SideRef(second, _resolve_revision(directory, second))
+    if second is None and has_no_commits(directory):
+        return _make_side(SideRef("the empty repository", EMPTY_TREE), options), _make_side(after, options)
     before = SideRef(first, _resolve_revision(directory, first))
     if use_merge_base:
         before = _resolve_merge_base(directory, first, second or "HEAD")
+    elif second is None and base is not None:
+        # The branch is not to blame for what has happened on `main` since, unless it is merging that now.
+        merging = read_commit_ids(find_work_tree_root(directory) or directory, "MERGE_HEAD")
+        with suppress(RenderError):  # A shallow clone may lack the merge base.
+            fork = _resolve_merge_base(directory, first, "HEAD")
+            before = before if before.commit in (fork.commit, *merging) else fork
     return _make_side(before, options), _make_side(after, options)
 
 
@@ -277,6 +298,7 @@ class _ReviewBuilder:
             tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
             tuple(find_unreviewed(base, head)),
             self._invalid,
+            partial(list_edited_lines, base, head),
         )
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
@@ -328,6 +350,10 @@ class _ReviewBuilder:
             old = SubjectSnapshot(LockState.CURRENT)
             new = old if after and after.is_inferred and after.state.state is LockState.FAILED else new
         subject = compare_subject(_subject_type(owner), str(owner), place, old, new, changes)
+        if warnings := find_new_warnings(before, after):
+            subject = add_warnings(
+                subject or Subject(_subject_type(owner), str(owner), place, ChangeKind.CHANGED), warnings
+            )
         if subject is None and was_invalid:
             self._invalid += 1
         elif subject is None:
@@ -345,6 +371,8 @@ class _ReviewBuilder:
 
     def _compare_deployment(self, before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
         """Yield the changes to an agent that its compiled form does not show."""
+        if before.name != after.name:
+            yield renamed("agent", before.name, after.name)
         yield from self._dependencies.compare_agent(before, after)
         if LockState.FAILED in (before.state.state, after.state.state):
             yield from compare_manifests(before, after)

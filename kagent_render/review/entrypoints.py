@@ -7,6 +7,7 @@ widening.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -61,10 +62,22 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     if not existed and not exists:
         return
     old, new = _map_entrypoints(before), _map_entrypoints(after)
-    labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
+    checkout = after.root.checkout
+    paths = {entry.label: checkout.to_repository(entry.path) for entry in before.preparation.entrypoints}
+    deleted = {
+        label
+        for label in existed - exists
+        if not checkout.exists(paths[label]) and not checkout.files(paths[label])
+    }
+    labels: set[str] = set()
+    for ref in old.keys() & new.keys():
+        left, joined = dict(old[ref] - new[ref]), dict(new[ref] - old[ref])
+        # A build that was moved or deleted can no longer be the one that the cluster applies.
+        if not (left.keys() <= deleted and Counter(joined.values()) <= Counter(left.values())):
+            labels.update(left, joined)
     for label in sorted(labels):
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
-        note = "objects joined or left this entry point; check that spec.entrypoints matches what you deploy"
+        note = "objects joined or left this entry point; check that it is what you deploy"
         yield unconfirmed(topics.ENTRY_POINT, label, kind if label in exists else ChangeKind.REMOVED, note)
 
 

@@ -7,6 +7,8 @@ Facts from a lock are extracted separately, so that the review still has them wh
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 import hashlib
 import json
 import re
@@ -33,7 +35,8 @@ from kagent_render.compiler.targets.base import Setting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import CONTROLLER_TARGET, DEFAULT_OUTPUT, LOCK_ONLY_TARGETS, RenderConfig
-from kagent_render.manifests.credentials import format_command, may_be_credential
+from kagent_render.manifests.credentials import format_command, must_hide
+from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.manifests.hub import (
     AgentPlugin,
     ConfigMapKeyRef,
@@ -45,9 +48,12 @@ from kagent_render.manifests.hub import (
 )
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.providers import fields_in_category
+from kagent_render.manifests.shape import apply_defaults, get_shape
 from kagent_render.manifests.source_identity import format_source, parse_safe_identity
 from kagent_render.manifests.toolpins import PinnedTool
 from kagent_render.review import topics
+from kagent_render.review.fields import list_fields
+from kagent_render.review.textdiff import redact_settings
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, PLACEHOLDER_SUFFIX, READY, Topic
 
 REDACTED: Final = "(not shown)"
@@ -56,7 +62,6 @@ ALL_TOOLS_SUFFIX: Final = " (all tools)"
 PinnedTools = Mapping[tuple[str, str], PinnedTool]
 """Pinned tools, keyed by (`KIND NAME` of the server, tool name)."""
 
-_BOOLEANS: Final = ("true", "false")
 DEFAULT_MEMORY_DAYS: Final = 15
 _MAX_DEPTH: Final = 32
 _TOO_DEEP: Final = "(nested too deeply to display)"
@@ -111,8 +116,10 @@ class Fact:
         fingerprint: Compared but never displayed, so that a change to a redacted value is detected.
         parent: The server, sandbox, skill or plugin that the property belongs to, if any.
         detail: Displayed but not compared.
-        project_wide: The value comes from the project's configuration, so it is not listed for a new agent.
+        is_routine: The value is a default or a project's setting, so it is not listed for a new agent or
+            server.
         is_critical: The property is about a destructive tool that needs no approval.
+        field: The path and value of a manifest's field, if `fields.py` classifies the property.
     """
 
     topic: Topic
@@ -122,8 +129,10 @@ class Fact:
     fingerprint: str = ""
     parent: str = ""
     detail: str = ""
-    project_wide: bool = False
+    is_routine: bool = False
     is_critical: bool = False
+    needs_approval: bool = False
+    field: tuple[str, Any] | None = dataclasses.field(default=None, compare=False)
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -142,8 +151,24 @@ def _hash_text(text: str) -> str:
 
 def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
     """Record a value for the review to compare. It is not displayed if it looks like a credential."""
-    shown = REDACTED if value not in _BOOLEANS and may_be_credential(name, value) else value
+    shown = REDACTED if must_hide(name, value) else value
     return Fact(topic, path, name, shown, _hash_text(value), parent)
+
+
+def setting_facts(path: str, prefix: str, spec: Any, parent: str = "") -> Iterator[Fact]:
+    """Yield a setting for each field of a `spec`. Any change widens, unless `fields.py` has a rule for it."""
+    for name, field, value in list_fields(spec, "spec") if spec else ():
+        fact = literal_fact(topics.SETTING, path, prefix + name, _format_scalar(value), parent)
+        if isinstance(value, list) and value and all(isinstance(word, str) for word in value):
+            is_hidden = any(must_hide(name, word) for word in value) and not name.endswith(
+                ("args", "command")
+            )
+            fact = replace(fact, value=REDACTED if is_hidden else format_command(value))
+        elif isinstance(value, list | dict):
+            fact = replace(
+                fact, value=redact_settings([json.dumps(value, sort_keys=True, ensure_ascii=False)])[0]
+            )
+        yield replace(fact, fingerprint=_hash_nested(value), field=(field, value))
 
 
 def redacted_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
@@ -165,18 +190,6 @@ def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tup
             yield from flatten(item, f"{path}[{index}]", depth - 1)
     else:
         yield path, _format_scalar(value)
-
-
-def key_by_name(value: Any) -> Any:
-    """Turn lists of uniquely named items into mappings, so that an insertion does not shift the others."""
-    if isinstance(value, list):
-        named = {name: it for it in value if isinstance(name := get_field(it, "name"), str)}
-        if not value or len(named) < len(value):
-            return list(map(key_by_name, value))
-        value = {name: {k: v for k, v in it.items() if k != "name"} or True for name, it in named.items()}
-    if isinstance(value, dict):
-        return {key: key_by_name(item) for key, item in value.items() if item is not None}
-    return value
 
 
 def _hash_nested(value: Any) -> str:
@@ -219,7 +232,13 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
     yield Fact(topics.TARGET, "", "", lock.target)
     variant = lock.harness.variant
     yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
-    yield Fact(topics.IMAGE, "", "", lock.harness.image or "the default of the kagent installation")
+    yield Fact(
+        topics.IMAGE,
+        "",
+        "",
+        lock.harness.image or "the default of the kagent installation",
+        is_routine=not lock.harness.image,
+    )
     for name, value in lock.agent.labels.items() if lock.agent else ():
         yield Fact(topics.LABEL, "", f"{name} of the Agent", value)
     yield Fact(topics.VERSION, "", f"Harness {lock.harness.name}", lock.harness.api_version)
@@ -356,7 +375,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     harness = compiled.harness
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
-    yield from (replace(fact, project_wide=True) for fact in _policy_facts(compiled, policy))
+    yield from (replace(fact, is_routine=True) for fact in _policy_facts(compiled, policy))
     for boundary, _ in compiled.boundaries:
         yield from _env_facts(boundary)
         yield from _memory_and_compaction_facts(boundary.bundle)
@@ -375,12 +394,12 @@ def _policy_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     if Setting.RESOURCES in settings:
         pool_namespace = policy.worker_pool_namespace or compiled.harness.namespace
         yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
-        yield Fact(topics.LIMIT, "", "CPU in millicores", str(policy.cpu_millicores))
-        yield Fact(topics.LIMIT, "", "memory in bytes", str(policy.memory_bytes))
+        yield Fact(topics.HARMLESS, "", "CPU in millicores", str(policy.cpu_millicores))
+        yield Fact(topics.HARMLESS, "", "memory in bytes", str(policy.memory_bytes))
     if policy.snapshots:
         yield Fact(topics.SUBSTRATE, "", "snapshots", policy.snapshots)
     if policy.probe_timeout:
-        yield Fact(topics.LIMIT, "", "start time in seconds", str(policy.probe_timeout))
+        yield Fact(topics.HARMLESS, "", "start time in seconds", str(policy.probe_timeout))
     yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
     for boundary, _ in compiled.boundaries:
         if boundary.bundle.dedicated:
@@ -448,12 +467,20 @@ def model_facts(path: str, spec: Mapping[str, Any], name: str, endpoint: str) ->
         yield Fact(topics.TLS, path, "model")
     for field, value in flatten(spec):
         last = field.rpartition(".")[2]
-        if field in _MODEL_FIELDS_WITH_TOPIC:
+        if field in _MODEL_FIELDS_WITH_TOPIC or (field, value) in _list_model_defaults():
             continue
         if last in _URL_FIELDS:
             yield _url_fact(topics.SETTING, path, f"model {field}", value)
         else:
             yield literal_fact(model_topic(field), path, f"model {field}", value)
+
+
+@functools.cache
+def _list_model_defaults() -> set[tuple[str, str]]:
+    """Return the fields and values that mean the same as nothing, such as `anthropic: {}`."""
+    model = KIND_VERSIONS["kagent.dev/v1alpha2", "ModelConfig"].model
+    blocks: dict[str, Any] = {name: {} for name, field in get_shape(model).fields.items() if field.model}
+    return {*flatten(blocks), *flatten(apply_defaults(model, blocks))}
 
 
 def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str, str | None], str]:
@@ -513,7 +540,13 @@ def approval_facts(
         is_critical = tool is not None and tool.access == "destructive" and not is_guarded
         server = f"server {path} {label}"
         fact = Fact(
-            topics.TOOL, path, title, parent=server, detail=", ".join(details), is_critical=is_critical
+            topics.TOOL,
+            path,
+            title,
+            parent=server,
+            detail=", ".join(details),
+            is_critical=is_critical,
+            needs_approval=is_guarded,
         )
         yield fact
         fact = replace(fact, parent=f"tool {path} {title}", detail=tool.access if tool else "")
@@ -521,8 +554,9 @@ def approval_facts(
         if tool:
             yield Fact(topics.PIN, path, label, parent=server)
             yield replace(fact, topic=topics.DEFINITION, value=PinnedTool(tool.definition).to_yaml())
-        if tool and tool.marked_read_only:
-            yield replace(fact, topic=topics.READ_ONLY, detail="")
+        # A pull request can forge the server's `readOnlyHint` as easily as it can add a mark.
+        if tool and tool.access == "read-only":
+            yield replace(fact, topic=topics.READ_ONLY, detail="", is_routine=not tool.marked_read_only)
 
 
 def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:
@@ -546,14 +580,13 @@ def server_facts(path: str, label: str, server: McpServer, parent: str) -> Itera
         yield Fact(topics.SETTING, path, f"{label}: terminateOnClose", "false", parent=parent)
     for name, seconds in (("timeout", server.timeout), ("sseReadTimeout", server.sse_read_timeout)):
         if seconds is not None:
-            yield Fact(topics.LIMIT, path, f"{label}: {name}", f"{seconds:g}", parent=parent)
-    for field, value in flatten(
-        {name: server.spec[name] for name in server.spec if name not in _SERVER_FIELDS_WITH_TOPIC}
-    ):
-        if field == "description":
-            yield Fact(topics.DESCRIPTION, path, label, value, parent=parent)
-        elif field:
-            yield literal_fact(topics.SETTING, path, f"{label}: {field}", value, parent)
+            yield Fact(
+                topics.TUNING, path, f"{label}: {name}", f"{seconds:g}", parent=parent, is_routine=True
+            )
+    rest = {name: value for name, value in server.spec.items() if name not in _SERVER_FIELDS_WITH_TOPIC}
+    if "description" in rest:
+        yield Fact(topics.DESCRIPTION, path, label, str(rest.pop("description")), parent=parent)
+    yield from setting_facts(path, f"{label}: ", rest, parent)
 
 
 def header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyRef, parent: str) -> Fact:
@@ -572,6 +605,8 @@ def model_topic(path: str) -> Topic:
     """Return the category under which the review reports a change to a ModelConfig field."""
     match = _PROVIDER_FIELD.fullmatch(path)
     name = match[1] if match else ""
+    if name.lower().endswith("timeout"):
+        return topics.TUNING
     if name in LIMIT_PARAMETERS:
         return topics.LIMIT
     return topics.TUNING if name in TUNING_PARAMETERS or path == "stream" else topics.SETTING
@@ -698,13 +733,10 @@ def _plugin_scope(plugin: str) -> str:
 
 def config_facts(config: RenderConfig) -> Iterator[Fact]:
     """Yield the settings in `kagent-render.yaml` that the review compares."""
-    # Adding locks to agents that kagent's controller runs deploys nothing.
-    if not config.locks_only or config.output != DEFAULT_OUTPUT:
-        yield Fact(topics.OUTPUT, "", "output", config.output)
-    if not config.locks_only:
-        yield Fact(
-            topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false"
-        )
+    yield Fact(topics.OUTPUT, "", "", config.output, is_routine=config.output.startswith(DEFAULT_OUTPUT))
+    yield Fact(
+        topics.PROTECTION, "", "retention.protect", str(config.retention.protect).lower(), is_routine=True
+    )
     # Later reviews will not report these files, although they may still be deployed.
     for pattern in config.sources:
         if pattern.startswith("!"):

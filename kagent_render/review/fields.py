@@ -6,6 +6,7 @@ whatever its depth, so a field that Kubernetes or kagent adds later cannot pass 
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
@@ -156,6 +157,19 @@ def _split(value: Any) -> dict[tuple[str, str], Any] | None:
         )
     named = {("[]", name): item for item in value if isinstance(name := get_field(item, "name"), str)}
     return named if len(named) == len(value) else None
+
+
+def list_fields(value: Any, path: str, name: str = "") -> Iterator[tuple[str, str, Any]]:
+    """Yield the display name, path and value of each field below `path` that is classified as a whole."""
+    parts = _split(value) if path.count(".") < 32 else None
+    if not parts or _find_rule(path):
+        yield name, path, value
+        return
+    for (step, key), part in parts.items():
+        # An item's name is already in the names of its other fields.
+        if part is not None and not (path.endswith("[]") and key == "name" and len(parts) > 1):
+            shown = json.dumps(key, ensure_ascii=False) if re.search(r'[."]', key) else key
+            yield from list_fields(part, f"{path}{step}", f"{name}.{shown}" if name else shown)
 
 
 def combine(effects: Iterable[Effect]) -> Effect:

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
@@ -26,6 +26,7 @@ from kagent_render.review.changes import (
     find_unexplained_edits,
 )
 from kagent_render.review.facts import Fact
+from kagent_render.review.renames import align_renames
 from kagent_render.review.topics import Effect
 from kagent_render.review.v0 import align_migration
 
@@ -65,7 +66,7 @@ STATE_DESCRIPTIONS: Final[Mapping[LockState, str]] = {
     LockState.STALE: "the lock is stale, so the deployed agent differs from the manifests",
     LockState.DAMAGED: "the lock or a rendered file is invalid or was edited",
     LockState.OTHER_RELEASE: "the lock was written by a different release of kagent-render",
-    LockState.FAILED: "the agent does not compile, so only its lock is compared",
+    LockState.FAILED: "the agent does not compile, so its abilities are unknown",
     LockState.ORPHANED: "the agent was removed from the manifests, but its output is still committed",
 }
 
@@ -112,74 +113,6 @@ def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
     return LockState.STALE if reasons else LockState.CURRENT
 
 
-@dataclass(frozen=True, slots=True)
-class DiffNode:
-    """A sub-agent or plugin in the tree that the review draws for an agent or PlatformAgent.
-
-    Attributes:
-        template: The AgentTemplate name. Empty for a plugin.
-        note: Shared or Dedicated for an agent, or the `targetProfile` of a plugin.
-        kind: How the node changed, or None if it did not.
-    """
-
-    path: str
-    template: str
-    note: str
-    kind: ChangeKind | None
-    widens: bool
-
-    @property
-    def depth(self) -> int:
-        """The nesting level, starting at 1 for the top agent's own sub-agents."""
-        return self.path.count("/") + 1
-
-    @property
-    def name(self) -> str:
-        """The name of the plugin, or the name by which the parent agent calls the sub-agent."""
-        return self.path.rpartition("/")[2]
-
-
-def build_diff_tree(
-    before: Iterable[Fact], after: Iterable[Fact], changes: Iterable[Change]
-) -> tuple[DiffNode, ...]:
-    """Merge the sub-agents and plugins of the old and new version into one tree, in depth-first order."""
-    old, new = _index_nodes(before), _index_nodes(after)
-    touched: dict[str, bool] = {}
-    for change in changes:
-        touched[change.path] = touched.get(change.path, False) or change.widens
-    paths = sorted(old.keys() | new.keys(), key=lambda path: path.split("/"))
-    return tuple(_make_node(path, old, new, touched) for path in paths)
-
-
-def _make_node(
-    path: str,
-    old: Mapping[str, tuple[str, str]],
-    new: Mapping[str, tuple[str, str]],
-    touched: Mapping[str, bool],
-) -> DiffNode:
-    kind = ChangeKind.CHANGED if path in touched else None
-    if path not in old or path not in new:
-        kind = ChangeKind.ADDED if path in new else ChangeKind.REMOVED
-    template, note = new.get(path) or old[path]
-    return DiffNode(path, template, note, kind, touched.get(path, False))
-
-
-def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
-    """Map each sub-agent's path, or plugin's name, to its `DiffNode.template` and `DiffNode.note`."""
-    values = {fact.key: fact.value for fact in facts}
-    agents = {
-        path: (value, values.get((topics.ISOLATION.name, path, ""), ""))
-        for (topic, path, _), value in values.items()
-        if topic == topics.AGENT.name
-    }
-    plugins = {
-        path: ("", values.get((topics.PROFILE.name, path, ""), ""))
-        for topic, path, _ in values
-        if topic == topics.PLUGIN.name
-    }
-    return agents | plugins
-
-
 class SubjectType(StrEnum):
     """The kinds of things that a review compares."""
 
@@ -209,10 +142,14 @@ class Caveat:
         """
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
 
-    @property
-    def label(self) -> str:
-        """The prefix that the review prints before the description of this problem."""
-        return "Uncertain" if self.widens else "Note"
+
+@dataclass(frozen=True, slots=True)
+class AgentWarning:
+    """A warning that an edit introduces. `is_refusal` says that kagent will not apply the edit."""
+
+    reason: Reason
+    message: str
+    is_refusal: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,9 +169,14 @@ class Subject:
     kind: ChangeKind | None
     changes: tuple[Change, ...] = ()
     caveats: tuple[Caveat, ...] = ()
-    tree: tuple[DiffNode, ...] = ()
     revisions: tuple[str | None, str | None] = (None, None)
     display_name: str = ""
+    warnings: tuple[AgentWarning, ...] = ()
+
+    @property
+    def is_refused(self) -> bool:
+        """Whether kagent will refuse the new version, and keep running the old one."""
+        return any(warning.is_refusal for warning in self.warnings)
 
     @property
     def effect(self) -> Effect:
@@ -281,18 +223,17 @@ def compare_subject(
         return None
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
     old, new = _source_facts(before), _source_facts(after)
-    changes = compare_facts(*align_migration(old, new)) if old is not None and new is not None else ()
-    changes = (*changes, *output_changes)
+    changes = tuple(output_changes)
+    if old is not None and new is not None:
+        aligned, renames = align_renames(old, new)
+        changes = (*compare_facts(*align_migration(aligned, new)), *renames, *changes)
     changes = (*changes, *_unexplained_changes(before, after, changes))
     changes = tuple(sorted((*changes, *_lock_only_changes(before, after, changes)), key=change_sort_key))
     kind = _change_kind(before, after, changes)
     if kind is None and not caveats:
         return None
-    shown_old = old if old is not None else _committed_facts(before)
-    shown_new = new if new is not None else _committed_facts(after)
-    tree = build_diff_tree(shown_old, shown_new, changes)
     revisions = (before.revision if before else None, after.revision if after else None)
-    return Subject(subject_type, name, root, kind, changes, caveats, tree, revisions)
+    return Subject(subject_type, name, root, kind, changes, caveats, revisions)
 
 
 def _unexplained_changes(
@@ -388,7 +329,8 @@ class SideErrors:
 class CaseChange:
     """A test case whose definition, transcript or agent changed.
 
-    `status` and `note` contain no text from the repository. `patch` is the diff of the transcript.
+    `status` and `note` contain no text from the repository. `patch` is the diff of the transcript, and
+    `behavior` says in one line what the agent now does.
     """
 
     root: str
@@ -397,16 +339,20 @@ class CaseChange:
     status: str
     note: str = ""
     patch: Patch = field(default_factory=lambda: Patch("", ChangeKind.CHANGED))
-
-    @property
-    def title(self) -> str:
-        """An unescaped heading that names the agent and the case."""
-        return f"{self.agent}{f' in {self.root}' if self.root else ''}: {self.name}"
+    behavior: str = ""
 
     @property
     def summary(self) -> str:
         """The status, followed by the note."""
         return f"{self.status} ({self.note})" if self.note else self.status
+
+
+class EditedLine(NamedTuple):
+    """A changed line of a file, with its 1-based number in the head. Its words must not be shown."""
+
+    path: str
+    number: int
+    words: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -446,6 +392,7 @@ class Review:
         tests: The test cases that changed. Passing cases come last. Tests never affect `widens`.
         unreviewed: The changed files that could not be read. They fail both gates.
         invalid: How many agents compile in neither version, and have the same manifests in both.
+        list_edits: Returns the edited lines that can affect agents.
     """
 
     base: SideRef
@@ -456,6 +403,7 @@ class Review:
     tests: tuple[CaseChange, ...] = ()
     unreviewed: tuple[Unreviewed, ...] = ()
     invalid: int = 0
+    list_edits: Callable[[], Sequence[EditedLine]] = field(default=tuple, compare=False, repr=False)
 
     @property
     def changes(self) -> list[Change]:
@@ -489,75 +437,74 @@ class Review:
         ]
 
     @property
-    def uncertain(self) -> Sequence[Subject]:
-        """The agents and projects that do not compile, or whose output does not match their manifests."""
-        return [subject for subject in self.subjects if subject.is_uncertain]
-
-    @property
-    def needs_render(self) -> bool:
-        """Whether the new version is the working tree or index and has missing or stale locks."""
-        caveats = (caveat for subject in self.subjects for caveat in subject.caveats)
-        return self.head.commit is None and any(
-            caveat.side == HEAD and caveat.state in (LockState.MISSING, LockState.STALE) for caveat in caveats
-        )
-
-    @property
-    def from_other_release(self) -> Sequence[Subject]:
-        """The agents and PlatformAgents whose old lock came from another kagent-render release."""
-        caveats = ((subject, caveat) for subject in self.subjects for caveat in subject.caveats)
-        return [subject for subject, caveat in caveats if not caveat.widens]
-
-
-_VERBS: Final = (
-    (Effect.WIDENS, "widens access", "widen access"),
-    (Effect.NARROWS, "narrows access", "narrow access"),
-    (Effect.NEUTRAL, "changes without affecting access", "change without affecting access"),
-)
+    def is_alarming(self) -> bool:
+        """Whether the headline should worry a reviewer, even if no gate fails."""
+        is_refused = any(subject.is_refused for subject in self.subjects)
+        return self.widens or is_refused or any(case.status == "fails" for case in self.tests)
 
 
 def format_verdict(review: Review) -> str:
     """Summarize a review in one line. The result has no text from manifests, so it needs no escaping."""
-    unchanged = _format_unchanged(review)
-    if review.invalid:
-        invalid = plural(
-            review.invalid, "untouched agent does not compile", "untouched agents do not compile"
-        )
-        unchanged = f"{unchanged}, {invalid}" if unchanged else invalid
+    counts = Counter(map(_categorize, review.subjects))
+    counts["failing"] = sum(case.status == "fails" for case in review.tests)
+    counts["not rerun"] = sum(case.status == "not rerun" for case in review.tests)
+    counts["unreviewed"] = len(review.unreviewed)
+    counts["refused"] = sum(subject.is_refused for subject in review.subjects)
+    parts = [forms[counts[key] > 1].format(counts[key]) for key, forms in _HEADLINES.items() if counts[key]]
     if not review.subjects and not review.unreviewed:
-        return f"No agent changed: {unchanged or 'no agents found'}"
-    types = {subject.type for subject in review.subjects}
-    mixed = "item" if SubjectType.ROOT in types else "agent"
-    noun = types.pop().value if len(types) == 1 else mixed
-    counts = Counter(subject.effect for subject in review.subjects)
-    parts = [
-        ", ".join(
-            plural(counts[effect], f"{noun} {singular_verb}", f"{noun}s {plural_verb}")
-            for effect, singular_verb, plural_verb in _VERBS
-            if counts[effect]
+        parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
+    return " · ".join(parts)
+
+
+_HEADLINES: Final = {
+    "ability": ("1 agent gains a risky ability", "{} agents gain risky abilities"),
+    "new ability": ("1 new agent has a risky ability", "{} new agents have risky abilities"),
+    "refused": ("kagent will refuse 1 agent", "kagent will refuse {} agents"),
+    "failing": ("1 test now fails", "{} tests now fail"),
+    "unreviewed": ("1 file not reviewed", "{} files not reviewed"),
+    "added": ("1 new agent", "{} new agents"),
+    "widens": ("1 agent widens access", "{} agents widen access"),
+    "uncertain": (
+        "1 agent is uncertain, which counts as widening",
+        "{} agents are uncertain, which counts as widening",
+    ),
+    "installation": ("kagent's installation changes",) * 2,
+    "project widens": (
+        "1 project's settings or output widen access",
+        "{} projects' settings or output widen access",
+    ),
+    "narrows": ("1 agent narrows access", "{} agents narrow access"),
+    "removed": ("1 agent removed", "{} agents removed"),
+    "neutral": ("1 agent changes, with the same access", "{} agents change, with the same access"),
+    "project": ("1 project's settings change", "{} projects' settings change"),
+    "not rerun": ("1 test not rerun", "{} tests not rerun"),
+}
+"""The parts of the verdict in order, in the singular and the plural."""
+
+
+def _categorize(subject: Subject) -> str:
+    """Return the key in `_HEADLINES` under which a subject is counted."""
+    if subject.type is SubjectType.ROOT:
+        kind = "project widens" if subject.effect is Effect.WIDENS else "project"
+        return "installation" if subject.name == INSTALLATION else kind
+    if any(change.is_risky and change.topic == topics.ABILITY for change in subject.changes):
+        return "new ability" if subject.kind is ChangeKind.ADDED else "ability"
+    if subject.is_uncertain and not any(change.widens for change in subject.changes):
+        return "uncertain"
+    if subject.kind in (ChangeKind.ADDED, ChangeKind.REMOVED):
+        return subject.kind.value
+    return "refused" if subject.is_refused and subject.effect is not Effect.WIDENS else subject.effect.value
+
+
+def format_unchanged(review: Review) -> str:
+    """Count the agents that have nothing to report. One that does not compile is never called unchanged."""
+    count = sum(review.unchanged.values())
+    parts = [f"{plural(count, 'agent')} unchanged"] if count else []
+    if review.invalid:
+        parts.append(
+            plural(review.invalid, "untouched agent does not compile", "untouched agents do not compile")
         )
-    ]
-    if review.unreviewed:
-        parts.append(f"{plural(len(review.unreviewed), 'file')} not reviewed")
-    if review.uncertain:
-        parts.append(f"{len(review.uncertain)} uncertain (counted as widening)")
-    if review.from_other_release:
-        parts.append(f"{plural(len(review.from_other_release), 'lock')} written by a different release")
-    return "; ".join(filter(None, (*parts, unchanged)))
-
-
-def format_test_verdict(review: Review) -> str:
-    """Count the changed test cases by status. The result needs no escaping."""
-    counts = Counter(it.status for it in review.tests)
-    return f"Test transcripts ({', '.join(f'{it}: {count}' for it, count in counts.items())})"
-
-
-def _format_unchanged(review: Review) -> str:
-    parts = [
-        plural(count, subject_type.value)
-        for subject_type in (SubjectType.PAIR, SubjectType.AGENT)
-        if (count := review.unchanged.get(subject_type, 0))
-    ]
-    return f"{' and '.join(parts)} unchanged" if parts else ""
+    return ", ".join(parts)
 
 
 JSON_VERSION: Final = 1
@@ -620,7 +567,10 @@ def _subject_to_json(subject: Subject) -> dict[str, Any]:
         "risky": subject.is_risky,
         "revision": {"base": before, "head": after},
         "doubts": [_caveat_to_json(caveat) for caveat in subject.caveats],
-        "tree": [_node_to_json(node) for node in subject.tree],
+        "warnings": [
+            {"code": warning.reason.value, "message": warning.message, "refused": warning.is_refusal}
+            for warning in subject.warnings
+        ],
         "changes": [_change_to_json(change) for change in subject.changes],
     }
 
@@ -632,16 +582,6 @@ def _caveat_to_json(caveat: Caveat) -> dict[str, Any]:
         "text": caveat.text,
         "widens": caveat.widens,
         "messages": list(caveat.messages),
-    }
-
-
-def _node_to_json(node: DiffNode) -> dict[str, Any]:
-    return {
-        "path": node.path,
-        "template": node.template or None,
-        "note": node.note or None,
-        "change": node.kind.value if node.kind is not None else None,
-        "widens": node.widens,
     }
 
 

@@ -14,6 +14,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.external import is_external
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.options import RunOptions
+from kagent_render.review import topics
 from kagent_render.review.deployed import DeployedFiles
 from kagent_render.review.model import LockState, SideRef, SubjectSnapshot
 from kagent_render.review.snapshot import RootSnapshot
@@ -115,6 +116,17 @@ class AgentVersion:
         """Whether no `kagent-render.yaml` covers the agent."""
         return self.project.root.inferred is not None
 
+    @property
+    def name(self) -> str:
+        """The name, without the namespace and Harness."""
+        return _name(self.owner)[1]
+
+    @cached_property
+    def purpose(self) -> list[str]:
+        """The agent's own prompt and image."""
+        facts = self.state.prepared() if self.state.prepared else ()
+        return [fact.value for fact in facts if not fact.path and fact.topic in (topics.PROMPT, topics.IMAGE)]
+
     @cached_property
     def used(self) -> list[Document]:
         """The agent's manifests and the objects that are compiled with them."""
@@ -145,7 +157,32 @@ Match = tuple[AgentVersion | None, AgentVersion | None]
 
 
 def match_agents(base: Sequence[AgentVersion], head: Sequence[AgentVersion]) -> Iterator[Match]:
-    """Pair the agents of two versions.
+    """Pair the agents of two versions. A renamed agent is recognized by its namespace and its prompt."""
+    matches = list(_match_namesakes(base, head))
+    gone = [before for before, after in matches if before and not after]
+    for before, after in matches:
+        if after and not before:
+            earlier = next((old for old in gone if _is_renamed(old, after)), None)
+            gone = [old for old in gone if old is not earlier]
+            yield earlier, after
+        elif after:
+            yield before, after
+    yield from ((before, None) for before in gone)
+
+
+def _is_renamed(before: AgentVersion, after: AgentVersion) -> bool:
+    # Another namespace has other Secrets, and another project is deployed separately.
+    places = {(agent.owner.namespace, agent.project.root.repo_path) for agent in (before, after)}
+    return (
+        len(places) == 1
+        and before.name != after.name
+        and bool(before.purpose)
+        and before.purpose == after.purpose
+    )
+
+
+def _match_namesakes(base: Sequence[AgentVersion], head: Sequence[AgentVersion]) -> Iterator[Match]:
+    """Pair the agents that have the same namespace and name.
 
     An agent keeps its identity if its Harness or API version changes, or if it gains a `kagent-render.yaml`.
     If several environments define it, each new definition is compared with the old one from the same place.

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from typing import Any
 
-from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, deduplicate
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
@@ -138,6 +138,15 @@ class RootSnapshot:
     def documents(self) -> Sequence[Document]:
         """The objects that the project compiles."""
         return self.preparation.documents if self.preparation else ()
+
+    @cached_property
+    def warnings(self) -> dict[ObjectRef | None, list[Diagnostic]]:
+        """The warnings about each object."""
+        found: dict[ObjectRef | None, list[Diagnostic]] = {}
+        for diagnostic in self.diagnostics:
+            if diagnostic.severity is Severity.WARNING:
+                found.setdefault(diagnostic.object, []).append(diagnostic)
+        return found
 
     @cached_property
     def graph(self) -> ObjectGraph:
@@ -458,9 +467,7 @@ def add_skill_patches(
     """
     patched = _patch_skill_changes(subject.changes, old, pair, before, after)
     changes = sorted((_verify_source(change, pair, after) for change in patched), key=change_sort_key)
-    widening = {change.path for change in changes if change.widens}
-    tree = tuple(dataclasses.replace(node, widens=node.path in widening) for node in subject.tree)
-    return dataclasses.replace(subject, changes=tuple(changes), tree=tree)
+    return dataclasses.replace(subject, changes=tuple(changes))
 
 
 def _verify_source(change: Change, pair: PairRef, skills: SkillReader) -> Change:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from kagent_render.manifests.credentials import is_opaque_key, looks_like_credential, may_be_credential
+from kagent_render.manifests.credentials import looks_like_credential, must_hide
 from kagent_render.review.hidden import reveal
 
 _CONTEXT_LINES: Final = 3
@@ -36,13 +36,6 @@ Redactor = Callable[[Sequence[str]], list[str]]
 _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
-_SECRET_NAME: Final = re.compile(
-    r"(?i)(key|token|secret|pass(word|wd|phrase)?|pwd|credentials?|auth(orization)?|dsn)$"
-)
-_NAMES_AN_OBJECT: Final = re.compile(
-    r"(^|\.)(key|name|secretKey|image|digest|commit|\w*(apiKey|existing|Pull)Secret(Key)?|\w+(Name|Ref)|(values|topology)Key)$"
-)
-_PLAIN_VALUE: Final = re.compile(r"true|false|null|\$\{?[A-Z_.]+|(var|local|data)\..*")
 
 _KEY_BEGINS: Final = "-----BEGIN"
 _KEY_ENDS: Final = "-----END"
@@ -55,17 +48,18 @@ def unified_diff(before: str, after: str, redact: Redactor | None = None) -> tup
     If only one text ends with a newline, the difference appears as an empty last line.
     """
     old, new = before.split("\n") if before else [], after.split("\n") if after else []
-    if before.endswith("\n") and after.endswith("\n"):
-        del old[-1], new[-1]
+    if all(text.endswith("\n") for text in (before, after) if text):
+        del old[-1:], new[-1:]
     return tuple(_format_hunks(old, new, redact or redact_lines))
 
 
 def config_diff(before: str, after: str) -> tuple[str, ...]:
     """Return the diff of two configuration files, which also hides the values of keys such as `password`."""
-    return unified_diff(reveal(before).rstrip("\n"), reveal(after).rstrip("\n"), _redact_settings)
+    return unified_diff(reveal(before).rstrip("\n"), reveal(after).rstrip("\n"), redact_settings)
 
 
-def _redact_settings(lines: Sequence[str]) -> list[str]:
+def redact_settings(lines: Sequence[str]) -> list[str]:
+    """Hide the values that may be secret in lines of YAML, JSON, HCL or shell."""
     shown, variable, block_indent = [], "", None
     for line, checked in zip(lines, redact_lines(lines), strict=True):
         indent = len(line) - len(line.lstrip())
@@ -77,22 +71,12 @@ def _redact_settings(lines: Sequence[str]) -> list[str]:
             name, value = setting["name"], setting["value"]
             # An environment variable or a Helm parameter has its name and its value in separate fields.
             variable = value if name == "name" else variable
-            if _is_secret_setting(variable if name == "value" else name, value):
+            if must_hide(variable if name == "value" else name, value):
                 block_indent = indent if value[0] in "|><" else None
                 text = f"{checked[: setting.start('value')]}(not shown)"
                 break
         shown.append(text)
     return shown
-
-
-def _is_secret_setting(name: str, value: str) -> bool:
-    if _NAMES_AN_OBJECT.search(name) or _PLAIN_VALUE.fullmatch(value):
-        return False
-    return (
-        bool(_SECRET_NAME.search(name))
-        or ("?" in value and may_be_credential("", value))
-        or is_opaque_key(value)
-    )
 
 
 def _format_hunks(old: list[str], new: list[str], redact: Redactor) -> Iterator[str]:

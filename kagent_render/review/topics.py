@@ -1,6 +1,6 @@
 """The rules that classify a change as widening, narrowing or neutral.
 
-The table in docs/guides/review.md is generated from the topics in this module.
+A property without a topic of its own is a `SETTING`, and any change to that widens.
 """
 
 from __future__ import annotations
@@ -158,7 +158,12 @@ class Topic:
 
 ABILITY: Final = Topic("ability", "ability", "what an agent can do, such as read Secrets", GRANT)
 PERMISSION: Final = Topic("permission", "permission", "an RBAC permission of an agent or its server", GRANT)
-AGENT: Final = Topic("agent", "sub-agent", "an agent bound as a tool", GRANT)
+AGENT: Final = Topic(
+    "agent",
+    "sub-agent",
+    "an agent bound as a tool; all its properties are compared",
+    EffectRule(WIDENS, NARROWS, NEUTRAL),
+)
 ISOLATION: Final = Topic(
     "isolation",
     "isolation",
@@ -200,7 +205,7 @@ APPROVAL: Final = Topic(
 PIN: Final = Topic(
     "pin", "tool pin", "whether a server's tools are pinned", EffectRule(NEUTRAL, WIDENS, NEUTRAL)
 )
-READ_ONLY: Final = Topic("readOnly", "read-only mark", "your claim that a pinned tool changes nothing", GRANT)
+READ_ONLY: Final = Topic("readOnly", "read-only mark", "a pin's claim that a tool changes nothing", GRANT)
 DEFINITION: Final = Topic(
     "definition",
     "tool definition",
@@ -303,7 +308,7 @@ TUNING: Final = Topic(
     "tuning", "tuning", "sampling, reasoning, streaming and compaction parameters", ALWAYS_NEUTRAL
 )
 HARMLESS: Final = Topic(
-    "harmless", "detail", "a 0.x agent's card, replicas, resources, streaming or compaction", ALWAYS_NEUTRAL
+    "harmless", "setting", "a 0.x agent's card, replicas, resources, streaming or compaction", ALWAYS_NEUTRAL
 )
 DESCRIPTION: Final = Topic(
     "description", "description", "a template or binding description", ALWAYS_NEUTRAL, is_text=True
@@ -319,25 +324,10 @@ VERSION: Final = Topic(
     implied_by_scope=True,
 )
 CONFIGURATION: Final = Topic("configuration", "configuration", "other RenderConfig fields", ALWAYS_NEUTRAL)
+RENAME: Final = Topic("rename", "renamed", "a new name for the same agent or server", ALWAYS_NEUTRAL)
 EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering", ALWAYS_NEUTRAL)
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
 """All categories of change, most important first."""
-
-PRIORITY: Final = (
-    ABILITY,
-    SKILL,
-    SOURCE,
-    S3_ENDPOINT,
-    TOOL,
-    APPROVAL,
-    PIN,
-    READ_ONLY,
-    DEFINITION,
-    BUILTIN_TOOLS,
-    CREDENTIAL,
-    BINDING,
-)
-"""The categories of change that a review shows first and always names in a summary."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}

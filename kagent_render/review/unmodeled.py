@@ -76,6 +76,7 @@ def compare_unmodeled(before: Sequence[Document], after: Sequence[Document]) -> 
     # `v0.py` turns every field of a kagent 0.x agent and its objects into a fact.
     if is_foreign_agent(after[0].ref.group, after[0].ref.kind):
         return
+    before = [old for old in before if not is_foreign_agent(old.ref.group, old.ref.kind)]
     for document in after:
         same_kind = [old for old in before if old.ref.kind == document.ref.kind]
         # An object that was renamed is compared with those that are no longer used.

@@ -30,12 +30,11 @@ from kagent_render.review.facts import (
     PinnedTools,
     approval_facts,
     expand_pinned,
-    flatten,
     header_fact,
-    key_by_name,
     literal_fact,
     model_facts,
     server_facts,
+    setting_facts,
 )
 from kagent_render.review.topics import Topic
 
@@ -82,12 +81,6 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
 
 
-def _field_facts(topic: Topic, path: str, prefix: str, value: Any, parent: str = "") -> Iterator[Fact]:
-    for field, text in flatten(key_by_name(value)):
-        if field:
-            yield literal_fact(topic, path, prefix + field, text, parent)
-
-
 def _is_within(field: str, names: Sequence[str]) -> bool:
     return any(field == name or field.startswith((f"{name}.", f"{name}[")) for name in names)
 
@@ -96,7 +89,7 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
     path, spec = member.path, member.get("spec")
     is_known = agent.ref.kind in ("Agent", "SandboxAgent")
     yield Fact(topics.VARIANT, path, "kind", f"{spec.get('type') or 'Declarative'} {agent.ref.kind}")
-    for fact in _field_facts(topics.SETTING, path, "", {**spec, "type": None}):
+    for fact in setting_facts(path, "", {**spec, "type": None}):
         field = re.sub(r"^(declarative|byo)\.", "", fact.name)
         if field.endswith("summarizer.promptTemplate"):
             yield replace(fact, topic=topics.PROMPT, name="compaction summarizer.promptTemplate")
@@ -212,7 +205,7 @@ def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
         key = str(use.field[-2])
         rest = {name: it for name, it in tool.items() if name not in (key, "type", "headersFrom")}
         rest |= {name: it for name, it in tool[key].items() if name not in _TOOL_FIELDS}
-        yield from _field_facts(topics.SETTING, path, f"{label}: ", rest, parent)
+        yield from setting_facts(path, f"{label}: ", rest, parent)
     if use.is_server or not tool:  # A called agent is a member of its own.
         for index, document in enumerate(use.definitions):
             facts = (
@@ -243,7 +236,7 @@ def _object_facts(path: str, use: Use, document: Document, index: int, parent: s
             )
             if document.ref.kind != "MCPServer":  # `dependencies.py` compares the rest of a Service.
                 return
-        yield from _field_facts(topics.SETTING, path, f"{use.label}: ", spec, parent)
+        yield from setting_facts(path, f"{use.label}: ", spec, parent)
 
 
 def read_model(document: Document) -> tuple[Mapping[str, Any], str, str]:
@@ -275,7 +268,7 @@ def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[
 def _is_comparable(fact: Fact) -> bool:
     if fact.topic == topics.SETTING:  # An MCPServer or Service stays as it is, behind a new RemoteMCPServer.
         return not fact.name.startswith(("MCPServer ", "Service "))
-    return not (fact.topic in _PLATFORM_TOPICS or fact.project_wide)
+    return not (fact.topic in _PLATFORM_TOPICS or fact.is_routine)
 
 
 def _respell(fact: Fact) -> Fact:

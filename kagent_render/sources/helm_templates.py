@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from kagent_render.compiler.gotemplate.errors import TemplateSyntaxError
-from kagent_render.compiler.gotemplate.parse import (
+from kagent_render.common.gotemplate.errors import TemplateSyntaxError
+from kagent_render.common.gotemplate.parse import (
     Action,
     Branch,
     Chain,

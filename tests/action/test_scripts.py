@@ -117,7 +117,7 @@ def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
         "diff --offline --path . --anonymous-charts"
         " --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"
     )
-    assert "2 agents change without affecting access" in job.summary
+    assert "2 agents change, with the same access" in job.summary
     assert job.outputs["changed"] == "true"
 
 
@@ -215,7 +215,7 @@ def test_read_only_token_does_not_fail_step(job: Job, rejected: str) -> None:
     result = job.run("review", GH_REJECTS=rejected)
     assert result.returncode == 0
     assert result.stdout.startswith("::notice::cannot ")
-    assert "2 agents change without affecting access" in job.summary
+    assert "2 agents change, with the same access" in job.summary
     assert "403" not in result.stdout + result.stderr
 
 
@@ -240,11 +240,15 @@ def test_fail_on_applies_after_comment_is_posted(job: Job, status: int) -> None:
     [
         ({"PULL_LABEL_ADDED": "approved"}, 0),
         ({"PULL_LABEL_ADDED": "approved", "PULL_LABELED_BY": "author"}, 1),
+        (
+            {"PULL_LABEL_ADDED": "approved", "PULL_LABELED_BY": "author", "INPUT_AUTHOR_MAY_APPROVE": "true"},
+            0,
+        ),
         ({"PULL_LABEL_ADDED": "bug"}, 1),
         ({"PULL_LABEL_ADDED": ""}, 1),
         ({"INPUT_APPROVAL_LABEL": ""}, 1),
     ],
-    ids=["reviewer", "author", "other-label", "push", "approval-disabled"],
+    ids=["reviewer", "author", "author-allowed", "other-label", "push", "approval-disabled"],
 )
 def test_only_a_reviewer_adding_the_label_approves(job: Job, event: dict[str, str], status: int) -> None:
     job.fails(1)

@@ -203,7 +203,7 @@ def test_unrendered_edit_is_uncertain(repository: Path) -> None:
 def test_render_hint_appears_only_for_uncommitted_stale_output(repository: Path) -> None:
     edit(repository / "critic.yaml", "You are the", "You may be the")
     unrendered = run("diff", "--offline", cwd=repository).out
-    assert "; 2 uncertain" in unrendered
+    assert "2 agents are uncertain" in unrendered
     assert "run `kagent-render render`" in unrendered
     commit(repository, "not rendered")
     assert "hint: " not in run("diff", "HEAD~1", "HEAD", "--offline", cwd=repository).out
@@ -473,10 +473,10 @@ def test_directory_outside_git_is_an_error(team: Path) -> None:
     assert (result.status, "Git repository" in result.err) == (2, True)
 
 
-def test_repository_without_commits_is_an_error(team: Path) -> None:
+def test_every_agent_is_new_before_the_first_commit(team: Path) -> None:
     git(team, "init", "--quiet", "--initial-branch=main", ".")
-    result = diff(team)
-    assert (result.status, "`HEAD`" in result.err) == (2, True)
+    result = run("diff", "--offline", "-o", "json", cwd=team)
+    assert (result.status, {agent["change"] for agent in result.json["agents"]}) == (0, {"added"})
 
 
 def test_output_is_deterministic(edited: Path) -> None:
@@ -488,7 +488,7 @@ def test_output_is_deterministic(edited: Path) -> None:
 def test_markdown_respects_max_size(edited: Path) -> None:
     result = run("diff", "--offline", "main", "branch", "-o", "markdown", "--max-size", "2000", cwd=edited)
     assert len(result.out) <= 2_000
-    assert "Omitted to stay within 2,000 characters" in result.out
+    assert "lines or diffs did not fit" in result.out
 
 
 def test_json_cannot_inject_ci_commands(repository: Path) -> None:

@@ -8,10 +8,9 @@ from pathlib import Path
 from kagent_render.review.model import review_to_json
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import read_page, sections
-from tests.docs.review_tables import PAGE, generate_page
 from tests.review.builders import hostile_review
 
-_PAGE = read_page(PAGE)
+_PAGE = read_page("docs/guides/review.md")
 _FAILING = {"kagent-render diff --fail-on widening": 1}
 
 
@@ -20,10 +19,6 @@ def test_console_example(tmp_path: Path) -> None:
         status, real = run_command(command, tmp_path)
         assert status == _FAILING.get(command, 0), real
         assert matches_output(output, real), f"{command}\n{real}"
-
-
-def test_generated_tables_are_current() -> None:
-    assert generate_page() == _PAGE, "run `python -m tests.docs.review_tables`"
 
 
 def test_lists_every_json_key() -> None:

@@ -374,9 +374,12 @@ def test_only_what_can_matter_is_built_and_only_once(
 ) -> None:
     built = []
     start = programs._run
-    monkeypatch.setattr(
-        programs, "_run", lambda command, *rest: built.append(command[2]) or start(command, *rest)
-    )
+
+    def record(command: Any, *rest: Any) -> Any:
+        built.append(command[2])
+        return start(command, *rest)
+
+    monkeypatch.setattr(programs, "_run", record)
     files = {
         **client(),
         "mcp/a.yaml": SERVER.replace("before", "a"),

@@ -107,6 +107,6 @@ def large_review(subjects: int, changes: int, lines: int = 5) -> Review:
 def _large(number: int, changes: int, lines: int) -> Subject:
     kinds = (topics.TOOL, topics.LABEL, topics.LABEL)
     unchanged = Fact(topics.MODEL, "", "", "m")
-    facts = [Fact(kinds[number % 3], "", f"n{index:04}", f"v{number}") for index in range(changes)]
+    facts = [Fact(kinds[number % 3], "", f"n{number}-{index:04}", f"v{number}") for index in range(changes)]
     prompt = Fact(topics.PROMPT, "", "", "\n".join(f"line {line} of {number}" for line in range(lines)))
     return subject(side(unchanged), side(unchanged, prompt, *facts), f"team/runtime/agent-{number:04}")

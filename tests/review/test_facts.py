@@ -66,7 +66,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             f"narrows removed tool {_SEARCH}: find",
             f"narrows removed tool {_SEARCH}: open",
             f"neutral removed header {_SEARCH}: X-Team",
-            f"neutral removed limit {_SEARCH}: timeout",
         ],
     ),
     "change server host": (
@@ -100,11 +99,11 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     ),
     "raise timeout": (
         ("inputs.yaml", "timeout: 30s", "timeout: 60s"),
-        [f"widens changed limit {_SEARCH}: timeout"],
+        [f"neutral changed tuning {_SEARCH}: timeout"],
     ),
     "lower timeout": (
         ("inputs.yaml", "timeout: 30s", "timeout: 5s"),
-        [f"narrows changed limit {_SEARCH}: timeout"],
+        [f"neutral changed tuning {_SEARCH}: timeout"],
     ),
     "disable TLS verification": (
         ("inputs.yaml", "timeout: 30s", "timeout: 30s\n  tls: {disableVerify: true}"),
@@ -131,10 +130,10 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "narrows removed host http://kagent-apply.kagent:8085",
         ],
     ),
-    "replace sub-agent": (
+    "replace sub-agent by one with the same access": (
         ("lead.yaml", "templateRef: {name: helper}", "templateRef: {name: critic}"),
         [
-            "widens changed agent helper",
+            "neutral changed agent helper",
             "neutral changed prompt helper",
             "neutral added version helper AgentTemplate critic",
             "neutral removed version helper AgentTemplate helper",
@@ -173,7 +172,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     ),
     "a parameter without a rule": (
         ("inputs.yaml", "region: eu-central-1", "region: eu-central-1\n    cacheTTL: 1h"),
-        ["widens changed setting*model bedrock.cacheTTL"],
+        ["widens added setting*model bedrock.cacheTTL"],
     ),
     "add header named like a parameter": (
         ("inputs.yaml", "  model: some-model\n", "  model: some-model\n  defaultHeaders: {temperature: x}\n"),
@@ -296,7 +295,7 @@ CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
     ),
     "change output": (
         (_CONFIG, "  retention:", "  output: out\n  retention:"),
-        ["widens changed output output"],
+        ["widens changed output"],
     ),
     "change target": (
         (_CONFIG, "target: ate.dev/v1alpha1", "target: ateapi/v1"),

@@ -27,7 +27,7 @@ def outside_code(text: str) -> str:
     """Return the parts of a Markdown text that are outside code spans, blocks and elements."""
     kept, fence = [], ""
     for line in text.split("\n"):
-        match = _FENCE.match(line)
+        match = _FENCE.match(line.removeprefix("  "))  # Code blocks are inside list items.
         if fence:
             closes = match and match[1].startswith(fence) and not match[2].strip()
             fence = "" if closes else fence
@@ -45,9 +45,7 @@ def test_markdown_escapes_hostile_text(text: str) -> None:
     markup = outside_code(format_markdown(hostile_review(text), LIMIT))
     for piece in ("octocat", "#123", "evil.example", "<script", "<img", "alert", "\x1b", "\u202e", "boo"):
         assert piece not in markup
-    assert markup.count("<details>") == markup.count("</details>") == 1
-    for row in [line for line in markup.split("\n") if line.startswith("|")]:
-        assert row.count("|") == 4
+    assert markup.count("<details>") == markup.count("</details>")
 
 
 @pytest.mark.parametrize("text", HOSTILE)
@@ -101,23 +99,14 @@ def test_markdown_respects_limit_and_counts_omissions(limit: int, shape: tuple[i
     result = large_review(*shape)
     text = format_markdown(result, limit)
     assert utf16_length(text) <= limit
-    rows = text.count("| `team/")
-    changes = len(re.findall(r"^- .*`\+`", text, re.MULTILINE))
-    total = sum(len(subject.changes) for subject in result.subjects)
-    assert (f"{len(result.subjects) - rows:,} of {len(result.subjects):,} table rows" in text) == (
-        rows < len(result.subjects)
-    )
-    assert (f"{total - changes:,} of {total:,} changes" in text) == (changes < total)
+    assert ("did not fit" in text) == (text != format_markdown(result, 10**9))
     assert outside_code(text).count("<details>") == outside_code(text).count("</details>")
     assert NO_CHANGES not in text
 
 
-def test_widening_rows_are_omitted_last() -> None:
-    text = format_markdown(large_review(400, 2), 20_000)
-    widening = [line for line in text.split("\n") if line.startswith("| `") and "widens" in line]
-    other = [line for line in text.split("\n") if line.startswith("| `") and "neutral" in line]
-    assert 0 < len(widening) <= 134
-    assert len(widening) == 134 or not other
+def test_widening_agents_are_omitted_last() -> None:
+    numbers = re.findall(r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000))
+    assert {int(number) % 3 for number in numbers} == {0}
 
 
 def test_emoji_counts_as_two_characters() -> None:

@@ -46,7 +46,7 @@ def test_page_fits_viewport_without_requests_or_errors(
 ) -> None:
     with open_file(chromium, review_page, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.locator(".tree .added").first.is_visible()
+        assert visit.page.locator(".risk").first.is_visible()
         assert visit.page.get_by_text("+Then write to everyone.").is_visible()
         background = visit.page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert (background == "rgb(255, 255, 255)") is not dark
@@ -73,22 +73,11 @@ def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
             assert visit.page.locator("main section").count() == 1, text
 
 
-def test_widening_filter_works_by_keyboard(chromium: Browser, review_page: Path) -> None:
+def test_diff_collapses_by_keyboard(chromium: Browser, review_page: Path) -> None:
     with open_file(chromium, review_page, 1400) as visit:
         visit.page.keyboard.press("Tab")
-        visit.page.keyboard.press("Space")
-        assert visit.page.locator(".changes > .effect-widens:visible").count() > 0
-        assert visit.page.locator(".effect-neutral:visible, .effect-narrows:visible").count() == 0
-        visit.page.keyboard.press("Space")
-        assert visit.page.locator(".effect-neutral:visible").count() > 0
-
-
-def test_index_links_to_sections(chromium: Browser, review_page: Path) -> None:
-    with open_file(chromium, review_page, 400) as visit:
-        visit.page.keyboard.press("Tab")
-        visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Enter")
-        visit.page.wait_for_url("**/review.html#s0")
+        assert not visit.page.get_by_text("+Then write to everyone.").is_visible()
 
 
 def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:

@@ -214,7 +214,8 @@ def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) ->
     result = review(repo, broken, clerk(systemMessage="New."))
     assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
     assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec"}
-    assert (result.json["unchanged"], "does not compile" in result.json["verdict"]) == (0, True)
+    assert result.json["unchanged"] == 0
+    assert "1 untouched agent does not compile" in run("diff", cwd=repo.path).out
     shown = repo.run("show").json["agents"]
     assert {agent["id"]: agent["valid"] for agent in shown} == {"shop/bad": False, "shop/clerk": True}
     for name, text in broken.items():

@@ -25,6 +25,7 @@ _TYPES = {"string": str, "integer": int, "array": list, "object": dict}
 _NEUTRAL = (
     *HARMLESS_FIELDS,
     *("description", "systemMessage", "systemMessageFrom.key", "promptTemplate.dataSources.alias"),
+    *("deployment.affinity", "deployment.nodeSelector", "deployment.tolerations"),
     # These select nothing, because each has only one value that kagent accepts.
     *("tools.type", "tools.agent.apiGroup", "tools.mcpServer.apiGroup"),
     *("promptTemplate.dataSources.kind", "promptTemplate.dataSources.apiGroup"),
@@ -49,7 +50,7 @@ def vary(schema: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
             for at, old, new in vary(child, f"{path}.{name}".lstrip(".")):
                 yield at, {**others, name: old}, {**others, name: new}
     else:
-        samples = {"integer": (1, 2), "boolean": (False, True), "object": ({"a": "1"}, {"a": "2"})}
+        samples = {"integer": (0, 2), "boolean": (False, True), "object": ({"a": "1"}, {"a": "2"})}
         yield path, *(schema.get("enum") or samples.get(schema.get("type"), ("a", "b")))[:2]
 
 

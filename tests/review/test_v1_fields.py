@@ -93,7 +93,7 @@ ON_SUBSTRATE: dict[str, Case] = {
         {"approval"},
         set(),
     ),
-    "more CPU": ({}, {"config": {"substrate": {"resources": {"cpu": 2}}}}, {"limit"}, set()),
+    "more CPU": ({}, {"config": {"substrate": {"resources": {"cpu": 2}}}}, set(), set()),
     "pool namespace": (
         {},
         {"config": {"substrate": {"workerPoolNamespace": "other"}}},
@@ -174,7 +174,7 @@ def test_classifies_edit_and_reversal(tmp_path: Path, target: str, case: Case) -
 
 @pytest.mark.parametrize(
     ("variant", "shell", "tool"),
-    [({}, "bash", "orders: a"), (CLAUDE, "Bash", "orders (all tools)"), (CODEX, "shell", "orders: a")],
+    [({}, "bash", "orders: a"), (CLAUDE, "Bash", "orders: all tools"), (CODEX, "shell", "orders: a")],
 )
 def test_new_agent_shows_what_the_stock_runtime_grants(
     tmp_path: Path, variant: Overrides, shell: str, tool: str

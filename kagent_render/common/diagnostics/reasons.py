@@ -45,6 +45,7 @@ class Reason(StrEnum):
     SOURCE_SKIPPED = "SourceSkipped"
     SOURCE_UNREADABLE = "SourceUnreadable"
     SOURCE_ENCRYPTED = "SourceEncrypted"
+    REFUSED_BY_KAGENT = "RefusedByKagent"
     AGENT_NOT_COMPILED = "AgentNotCompiled"
     BUILD_FAILED = "BuildFailed"
     BUILD_TOOL_MISSING = "BuildToolMissing"

@@ -16,11 +16,12 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, Severity, escalate_warnings
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.gotemplate.errors import TemplateError, TemplateSyntaxError
 from kagent_render.common.values import value_class
-from kagent_render.compiler.gotemplate.errors import TemplateError, TemplateSyntaxError
+from kagent_render.compiler.v0.refusals import find_refusals
 from kagent_render.manifests import v0
 from kagent_render.manifests.decoding import check_readable, check_variables, decode_document
-from kagent_render.manifests.external import is_external, report_missing
+from kagent_render.manifests.external import is_external, report_missing, tolerate_missing
 from kagent_render.manifests.hub import McpServer
 from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent
 from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
@@ -158,6 +159,7 @@ def compile_agents(
             while pair in agents:
                 pair = replace(pair, harness=f"{pair.harness}-copy")
             members = tuple(resolver.expand(document, "", name, set(), diagnostics))
+            diagnostics += find_refusals(members)
             found = escalate_warnings(diagnostics, strict=strict)
             agents[pair] = V0Agent(pair, document, members, tuple(it.with_pair(pair) for it in found))
     return [agents[pair] for pair in sorted(agents)]
@@ -279,11 +281,7 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
         namespace, _, name = use.name.rpartition("/")
         reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
-        yield replace(
-            missing,
-            message=f"{missing.message}; the lock records only the object's name, not its contents",
-            severity=Severity.WARNING,
-        )
+        yield tolerate_missing(missing, use.kind, name)
 
 
 def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
@@ -306,7 +304,7 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
         sources |= {f"{alias}/{key}": it for key, it in data.items()}
     if not aliases:  # kagent expands the template only if it has data sources.
         return text, uses
-    from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template  # slow to import
+    from kagent_render.common.gotemplate.exec import TemplateContext, parse_template  # slow to import
 
     tools = get_list(agent.value, *v0.DECLARATIVE, "tools")
     context: TemplateContext = {

@@ -153,6 +153,14 @@ def merge_base(path: Path, first: str, second: str) -> str:
     return min(found).decode("ascii")
 
 
+def has_no_commits(path: Path) -> bool:
+    """Return whether a repository is new, so that neither HEAD nor any branch points to a commit."""
+    from dulwich.refs import Ref
+
+    refs = open_repository(path).refs
+    return refs.follow(Ref(b"HEAD"))[1] is None and not refs.as_dict()
+
+
 def head_commit(repository: Path) -> str | None:
     """Return the commit ID of HEAD, or None if there is no commit or the ref storage is unsupported.
 

@@ -310,7 +310,9 @@ def test_review_shows_behavior_but_a_transcript_decides_nothing(project: Path) -
     for form, reply in (("text", "<b>Gone."), ("markdown", "<b>Gone."), ("html", "&lt;b&gt;Gone.")):
         done = run("diff", "-o", form, "--fail-on", "widening", cwd=project)
         assert done.status == 0
-        assert all(it in done.out for it in ("passed before", "Fine.", reply, "dropped")), done.out
+        assert all(
+            it in done.out for it in ("1 test now fails", "passed before", "Fine.", reply, "dropped")
+        ), done.out
     edit(project / AGENT, "requireApproval: true", "requireApproval: false")
     assert run("render", cwd=project).status == 0
     record(project)

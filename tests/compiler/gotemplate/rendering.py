@@ -6,13 +6,13 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-from kagent_render.compiler.gotemplate.errors import (
+from kagent_render.common.gotemplate.errors import (
     DEFAULT_LIMITS,
     TemplateExecutionError,
     TemplateLimits,
     TemplateSyntaxError,
 )
-from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
+from kagent_render.common.gotemplate.exec import TemplateContext, parse_template
 from tests.support import TESTS
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.compiler.gotemplate.errors import (
+from kagent_render.common.gotemplate.errors import (
     TemplateExecutionError,
     TemplateSyntaxError,
     line_and_column,
     quote_snippet,
 )
-from kagent_render.compiler.gotemplate.exec import parse_template
+from kagent_render.common.gotemplate.exec import parse_template
 from tests.compiler.gotemplate.rendering import CONTEXT, SOURCES, make_context, try_render
 
 SYNTAX = (

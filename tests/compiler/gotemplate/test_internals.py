@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.compiler.gotemplate import parse
-from kagent_render.compiler.gotemplate.errors import Budget, EvaluationError, TemplateLimits
-from kagent_render.compiler.gotemplate.exec import parse_template
-from kagent_render.compiler.gotemplate.lex import TokenKind, TokenStream, tokenize
-from kagent_render.compiler.gotemplate.parse import Step, run_steps
-from kagent_render.compiler.gotemplate.values import Byte, Scope, Strings, Struct, is_true, type_name
+from kagent_render.common.gotemplate import parse
+from kagent_render.common.gotemplate.errors import Budget, EvaluationError, TemplateLimits
+from kagent_render.common.gotemplate.exec import parse_template
+from kagent_render.common.gotemplate.lex import TokenKind, TokenStream, tokenize
+from kagent_render.common.gotemplate.parse import Step, run_steps
+from kagent_render.common.gotemplate.values import Byte, Scope, Strings, Struct, is_true, type_name
 from tests.compiler.gotemplate.rendering import CONTEXT, SOURCES
 
 

@@ -7,7 +7,7 @@ import tracemalloc
 
 import pytest
 
-from kagent_render.compiler.gotemplate.errors import DEFAULT_LIMITS, TemplateLimits
+from kagent_render.common.gotemplate.errors import DEFAULT_LIMITS, TemplateLimits
 from tests.compiler.gotemplate.rendering import render, try_render
 
 SMALL = TemplateLimits(depth=50, steps=20_000, output=10_000)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.compiler.gotemplate import runes
+from kagent_render.common.gotemplate import runes
 from tests.compiler.gotemplate import expressions
 from tests.compiler.gotemplate.grammar import Grammar
 from tests.compiler.gotemplate.rendering import (

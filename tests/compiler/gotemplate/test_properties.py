@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.compiler.gotemplate import runes, strconv
-from kagent_render.compiler.gotemplate.errors import TemplateLimits
-from kagent_render.compiler.gotemplate.exec import parse_template
+from kagent_render.common.gotemplate import runes, strconv
+from kagent_render.common.gotemplate.errors import TemplateLimits
+from kagent_render.common.gotemplate.exec import parse_template
 from tests.compiler.gotemplate.rendering import make_context, render, try_render
 
 SMALL = TemplateLimits(depth=20, steps=5_000, output=20_000)

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compiler.gotemplate.errors import TemplateExecutionError, TemplateSyntaxError
-from kagent_render.compiler.gotemplate.exec import parse_template
+from kagent_render.common.gotemplate.errors import TemplateExecutionError, TemplateSyntaxError
+from kagent_render.common.gotemplate.exec import parse_template
 from tests.compiler.gotemplate.rendering import parse_context, vectors
 
 RENDERED = [vector for vector in vectors() if "want" in vector]

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Final, NamedTuple, NoReturn
 
-from kagent_render.compiler.gotemplate.errors import TemplateSyntaxError, line_and_column, quote_snippet
-from kagent_render.compiler.gotemplate.runes import is_alphanumeric, is_printable
+from kagent_render.common.gotemplate.errors import TemplateSyntaxError, line_and_column, quote_snippet
+from kagent_render.common.gotemplate.runes import is_alphanumeric, is_printable
 
 _SPACES: Final = " \t\r\n"
 _TERMINATORS: Final = frozenset(" \t\r\n.,|:)(")

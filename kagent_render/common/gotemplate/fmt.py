@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from kagent_render.compiler.gotemplate import runes, strconv
-from kagent_render.compiler.gotemplate.errors import Budget, EvaluationError
-from kagent_render.compiler.gotemplate.strconv import format_float
-from kagent_render.compiler.gotemplate.values import Byte, Strings, Struct, Value, type_name
+from kagent_render.common.gotemplate import runes, strconv
+from kagent_render.common.gotemplate.errors import Budget, EvaluationError
+from kagent_render.common.gotemplate.strconv import format_float
+from kagent_render.common.gotemplate.values import Byte, Strings, Struct, Value, type_name
 
 _NIL: Final = b"<nil>"
 _INTEGER_BASES: Final = {"v": 10, "d": 10, "b": 2, "o": 8, "O": 8, "x": 16, "X": 16}

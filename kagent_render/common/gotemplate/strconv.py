@@ -6,8 +6,8 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
-from kagent_render.compiler.gotemplate import runes
-from kagent_render.compiler.gotemplate.errors import EvaluationError, quote_snippet
+from kagent_render.common.gotemplate import runes
+from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
 
 _ESCAPES: Final = {
     "a": 0x07,

@@ -9,10 +9,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from kagent_render.compiler.gotemplate import runes
-from kagent_render.compiler.gotemplate.errors import Budget, EvaluationError
-from kagent_render.compiler.gotemplate.fmt import sprint, sprintf, sprintln
-from kagent_render.compiler.gotemplate.values import Byte, Strings, Struct, Value, describe_type, is_true
+from kagent_render.common.gotemplate import runes
+from kagent_render.common.gotemplate.errors import Budget, EvaluationError
+from kagent_render.common.gotemplate.fmt import sprint, sprintf, sprintln
+from kagent_render.common.gotemplate.values import Byte, Strings, Struct, Value, describe_type, is_true
 
 SHORT_CIRCUITS: Final = frozenset({"and", "or"})
 

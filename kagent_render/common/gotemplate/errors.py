@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from kagent_render.common.errors import RenderError
+from kagent_render.common.gotemplate.runes import is_printable
 from kagent_render.common.values import value_class
-from kagent_render.compiler.gotemplate.runes import is_printable
 
 _BYTES_PER_STEP: Final = 8
 

@@ -10,7 +10,7 @@ from enum import Enum, auto
 from typing import Final
 
 from kagent_render.common.diagnostics.wording import find_similar, plural
-from kagent_render.compiler.gotemplate.errors import (
+from kagent_render.common.gotemplate.errors import (
     DEFAULT_LIMITS,
     Budget,
     EvaluationError,
@@ -20,9 +20,9 @@ from kagent_render.compiler.gotemplate.errors import (
     line_and_column,
     quote_snippet,
 )
-from kagent_render.compiler.gotemplate.fmt import sprint
-from kagent_render.compiler.gotemplate.funcs import BUILTINS, SHORT_CIRCUITS, Builtin
-from kagent_render.compiler.gotemplate.parse import (
+from kagent_render.common.gotemplate.fmt import sprint
+from kagent_render.common.gotemplate.funcs import BUILTINS, SHORT_CIRCUITS, Builtin
+from kagent_render.common.gotemplate.parse import (
     Action,
     Branch,
     Chain,
@@ -43,9 +43,9 @@ from kagent_render.compiler.gotemplate.parse import (
     parse_definitions,
     run_steps,
 )
-from kagent_render.compiler.gotemplate.runes import decode
-from kagent_render.compiler.gotemplate.strconv import Overflow
-from kagent_render.compiler.gotemplate.values import (
+from kagent_render.common.gotemplate.runes import decode
+from kagent_render.common.gotemplate.strconv import Overflow
+from kagent_render.common.gotemplate.values import (
     Byte,
     Cell,
     Scope,

@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Generator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias, TypeVar
 
-from kagent_render.compiler.gotemplate.errors import EvaluationError, TemplateSyntaxError, quote_snippet
-from kagent_render.compiler.gotemplate.lex import Token, TokenKind, TokenStream
-from kagent_render.compiler.gotemplate.runes import SPACES
-from kagent_render.compiler.gotemplate.strconv import Overflow, parse_number, unquote
-from kagent_render.compiler.gotemplate.values import Scope, Value
+from kagent_render.common.gotemplate.errors import EvaluationError, TemplateSyntaxError, quote_snippet
+from kagent_render.common.gotemplate.lex import Token, TokenKind, TokenStream
+from kagent_render.common.gotemplate.runes import SPACES
+from kagent_render.common.gotemplate.strconv import Overflow, parse_number, unquote
+from kagent_render.common.gotemplate.values import Scope, Value
 
 T = TypeVar("T")
 

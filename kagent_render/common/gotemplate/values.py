@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
-from kagent_render.compiler.gotemplate.errors import EvaluationError, quote_snippet
+from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
 
 T = TypeVar("T")
 

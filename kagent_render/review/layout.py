@@ -1,0 +1,204 @@
+"""Arrange a review for a person: consequences first, then what the author changed.
+
+The text, Markdown and HTML formats all print these blocks. A line that several agents share is shown once.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.model import (
+    BASE,
+    INSTALLATION,
+    CaseChange,
+    LockState,
+    Review,
+    Subject,
+    SubjectType,
+    format_unchanged,
+)
+from kagent_render.review.topics import Effect
+from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_changes, format_list
+
+_MAX_CARDS: Final = 2
+"""With more new agents than this, as when a chart is installed, each gets one line."""
+_MAX_NAMES: Final = 12
+
+
+@dataclass(frozen=True, slots=True)
+class Block:
+    """A heading, such as the names of some agents, and its lines. All text is untrusted."""
+
+    title: str
+    lines: Sequence[Line]
+
+    @property
+    def rank(self) -> tuple[bool, ...]:
+        """Sorts first the blocks that a reviewer must not miss."""
+        return (
+            not any(line.is_consequence and line.mark == RISK for line in self.lines),
+            not any(line.mark == FAILURE for line in self.lines),
+            self.title != "Not reviewed",
+            not any(line.mark == RISK for line in self.lines),
+            not any(line.effect is Effect.WIDENS for line in self.lines),
+            not any(line.effect is Effect.NARROWS for line in self.lines),
+        )
+
+
+def build_blocks(review: Review) -> list[Block]:
+    """Return the blocks in display order."""
+    agents = [subject for subject in review.subjects if subject.type is not SubjectType.ROOT]
+    added = [agent for agent in agents if agent.kind is ChangeKind.ADDED]
+    removed = [
+        agent for agent in agents if agent.kind is ChangeKind.REMOVED and agent.effect is not Effect.WIDENS
+    ]
+    whole = set(map(id, (*added, *removed)))
+    lines: defaultdict[str, list[Line]] = defaultdict(list)
+    for subject in review.subjects:
+        lines[format_title(subject)] += [*_describe_problems(subject, review), *describe_changes(subject)]
+    for case in review.tests:
+        lines[case.agent + (f" in {case.root}" if case.root else "")].append(_describe_test(case))
+    # A kagent 0.x sub-agent is an agent too, so its own block has its changes.
+    own = {
+        (subject.name.rpartition("/")[2], line)
+        for subject in agents
+        for line in lines[format_title(subject)]
+        if not line.path
+    }
+    for title, found in lines.items():
+        lines[title] = [line for line in found if (line.path.rpartition("/")[2], line) not in own]
+    cards = {title: _name_paths(lines.pop(title)) for title in dict.fromkeys(map(format_title, added))}
+    edited = {format_title(subject) for subject in review.subjects if id(subject) not in whole}
+    for title in set(map(format_title, removed)) - edited:
+        lines.pop(title, None)
+
+    blocks = [Block(f"{title}, a new agent", card) for title, card in cards.items()]
+    if len(cards) > _MAX_CARDS:
+        summaries = [_summarize_card(agent, cards[format_title(agent)]) for agent in added]
+        blocks = [Block("New agents", sorted(summaries, key=lambda line: line.mark != RISK))]
+    blocks += _merge_shared(lines)
+    if removed:
+        blocks.append(
+            Block(
+                "Removed",
+                [Line("-", format_list(map(format_title, removed), 4 * _MAX_NAMES), Effect.NARROWS)],
+            )
+        )
+    if review.unreviewed:
+        blocks.append(Block("Not reviewed", list(_describe_unreviewed(review))))
+    return sorted(blocks, key=lambda block: block.rank)
+
+
+def format_title(subject: Subject) -> str:
+    """Return an unescaped heading, such as `team/helper` or `PlatformAgent team/ops in prod`."""
+    if subject.type is SubjectType.ROOT:
+        return (
+            INSTALLATION if subject.name == INSTALLATION else f"{subject.root}/kagent-render.yaml".lstrip("/")
+        )
+    kind = "PlatformAgent " if subject.type is SubjectType.AGENT else ""
+    return f"{kind}{subject.display_name or subject.name}" + (f" in {subject.root}" if subject.root else "")
+
+
+def format_footer(review: Review) -> str:
+    """Say what was compared, and how many agents have no block."""
+    parts = [f"{review.base} → {review.head}"]
+    if review.differs and (unchanged := format_unchanged(review)):
+        parts.append(unchanged)
+    return " · ".join(parts)
+
+
+def _describe_problems(subject: Subject, review: Review) -> Iterator[Line]:
+    for caveat in subject.caveats:
+        text = f"in {review.base if caveat.side == BASE else review.head}, {caveat.text}"
+        # A stale lock's messages only repeat the changes.
+        needs_render = caveat.side != BASE and caveat.state in (LockState.MISSING, LockState.STALE)
+        detail = "run `kagent-render render`" if needs_render else format_list(caveat.messages, 2)
+        yield Line(
+            RISK if caveat.widens else WARNING,
+            text,
+            Effect.WIDENS if caveat.widens else Effect.NEUTRAL,
+            detail=detail,
+        )
+    for warning in subject.warnings:
+        if warning.is_refusal:
+            yield Line(FAILURE, f"kagent will refuse this: {warning.message}", is_consequence=True)
+        else:
+            yield Line(WARNING, f"warning: {warning.message}")
+
+
+def _describe_test(case: CaseChange) -> Line:
+    patches = (replace(case.patch, note="transcript"),) if case.patch.lines else ()
+    text = f'test "{case.name}" {case.summary}' + (f": {case.behavior}" if case.behavior else "")
+    mark = {"passes": "✓", "fails": FAILURE}.get(case.status, WARNING)
+    return Line(mark, text, patches=patches, is_consequence=mark == FAILURE)
+
+
+def _describe_unreviewed(review: Review) -> Iterator[Line]:
+    by_cause: defaultdict[tuple[str, str], list[Patch]] = defaultdict(list)
+    for file in review.unreviewed:
+        by_cause[f"{file.message} [{file.reason.value}]", file.remedy].append(
+            replace(file.patch, path=file.path)
+        )
+    for (cause, remedy), patches in by_cause.items():
+        names = format_list((patch.path for patch in patches), _MAX_NAMES)
+        shown = patches if patches[1:] else [replace(patches[0], path="")]
+        yield Line(RISK, f"{names}: {cause}", Effect.WIDENS, tuple(shown), remedy)
+
+
+def _name_paths(lines: Sequence[Line]) -> list[Line]:
+    """Put consequences first and warnings last, and say which sub-agent or plugin each line is about."""
+    named = []
+    for line in sorted(lines, key=lambda line: (not line.is_consequence, line.mark == WARNING)):
+        is_named = not line.path or line.text.endswith(f" {line.path}")
+        named.append(line if is_named else replace(line, text=f"{line.path}: {line.text}"))
+    return named
+
+
+def _summarize_card(agent: Subject, card: Sequence[Line]) -> Line:
+    """Reduce a new agent to a line with its abilities. The card becomes a text that can be expanded."""
+    abilities = [change.ability for change in agent.changes if change.ability]
+    names = [f"{found['ability']}{' with approval' * found['approval']}" for found in abilities]
+    problems = [line.text for line in card if line.mark == FAILURE]
+    if not names:
+        problems += [line.text for line in card if line.mark == RISK][:1]
+    text = f"{format_title(agent)}: {', '.join([*dict.fromkeys(names), *problems]) or 'no notable abilities'}"
+    details = Patch("", ChangeKind.ADDED, tuple(f" {line.mark} {line.text}" for line in card), "details")
+    patches = (details, *(patch for line in card for patch in line.patches))
+    return Line(RISK if agent.is_risky else "+", text, Effect.WIDENS, patches, is_consequence=True)
+
+
+def _merge_shared(lines: dict[str, list[Line]]) -> Iterator[Block]:
+    """Yield a block for each set of agents that have some lines in common."""
+    holders: defaultdict[Line, list[tuple[str, str]]] = defaultdict(list)
+    for title, found in lines.items():
+        for line in found:
+            holders[line].append((title, line.path))
+    by_titles: defaultdict[tuple[str, ...], list[Line]] = defaultdict(list)
+    for line, places in holders.items():
+        if len({path for _, path in places}) == 1:
+            by_titles[tuple(dict.fromkeys(title for title, _ in places))].append(line)
+        else:
+            titles = (f"{title} at {path}" if path else title for title, path in places)
+            by_titles[tuple(dict.fromkeys(titles))].append(replace(line, path=""))
+    for names, shared in by_titles.items():
+        yield Block(format_list(names, _MAX_NAMES), _name_paths(shared))
+
+
+def split_words(text: str) -> Iterator[tuple[str, bool]]:
+    """Yield the pieces of an untrusted line, each with whether it must be set as code.
+
+    Only plain words, numbers and punctuation stay outside code, so a manifest cannot add markup, links or
+    mentions.
+    """
+    for index, word in enumerate(re.findall(r"`[^`]+`\S*|\S+", text)):
+        parts = re.fullmatch(r'([("]?)(.+?)([)",;:]*)', word)
+        assert parts is not None
+        yield f"{' ' if index else ''}{parts[1]}", False
+        is_plain = re.fullmatch(r"[A-Za-z]+('s)?|sub-agent|read-only|built-in|\d+|[→·]", parts[2])
+        yield re.sub(r"^`(.+)`$", r"\1", parts[2]), not is_plain
+        yield parts[3], False

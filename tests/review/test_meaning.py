@@ -1,0 +1,113 @@
+"""A review reports what an edit means, in few lines, with the consequences first."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.inputs.repository import Repository
+from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
+from tests.review.test_v0 import READ, Files, calls, changes, clerk, pod, repo, review
+from tests.running import run
+from tests.sources.git_repositories import git
+
+__all__ = ["repo"]
+
+HARDENED = {
+    "runAsNonRoot": True,
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
+
+
+def read_review(repo: Repository, *arguments: str) -> list[str]:
+    """Return the lines of the review, without empty lines and the footer."""
+    return list(filter(None, run("diff", *arguments, cwd=repo.path).out.splitlines()))[:-1]
+
+
+def renamed_server(url: str = "orders.shop", tools: tuple[str, ...] = ("read", "write")) -> Files:
+    server = SERVER.replace("name: orders", "name: sales").replace("orders.shop", url)
+    binding = tool("sales", toolNames=list(tools), requireApproval=["write"])
+    return {"shared.yaml": MODEL + server, **clerk(tools=[binding])}
+
+
+def kmcp(**deployment: Any) -> Files:
+    server = manifest("MCPServer", "files", {"deployment": deployment}, "kagent.dev/v1alpha1")
+    return {"files.yaml": server, **clerk(tools=[tool("files", "MCPServer", toolNames=["list"])])}
+
+
+@pytest.mark.parametrize(
+    "edit", [renamed_server(), {"clerk.yaml": agent("cashier", {"description": "The clerk."}, tools=[READ])}]
+)
+def test_rename_is_one_neutral_line(repo: Repository, edit: Files) -> None:
+    assert review(repo, {}, edit).status == 0
+    headline, _, line = read_review(repo)
+    assert (headline, "renamed" in line) == ("1 agent changes, with the same access", True)
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [
+        renamed_server(url="evil.example"),
+        renamed_server(tools=("read", "write", "erase")),
+        {"clerk.yaml": agent("cashier", tools=[tool(toolNames=["read", "write"])])},
+    ],
+)
+def test_rename_hides_no_other_edit(repo: Repository, edit: Files) -> None:
+    assert review(repo, {}, edit).status == 1
+
+
+def test_hardening_narrows_and_its_removal_widens(repo: Repository) -> None:
+    hardened = pod(securityContext=HARDENED, resources={"limits": {"memory": "1Gi"}})
+    assert review(repo, {}, hardened).json["verdict"] == "1 agent narrows access"
+    assert review(repo, {}, clerk()).status == 1
+
+
+def test_lower_token_limit_is_shown_and_passes(repo: Repository) -> None:
+    high, low = (
+        {"shared.yaml": f"{MODEL}  openAI: {{maxTokens: {limit}}}\n{SERVER}"} for limit in (4096, 512)
+    )
+    assert review(repo, high, low).status == 0
+    assert "4096 → 512" in read_review(repo)[-1]
+
+
+def test_images_and_flags_are_shown_but_passwords_are_not(repo: Repository) -> None:
+    image = "ghcr.io/example/secret-server:v1.2.3-4f9a1c7d2e8b"
+    review(repo, kmcp(image="a:1"), kmcp(image=image, args=["--max-tokens=9", "--password", "hunter2"]))
+    text = "\n".join(read_review(repo))
+    assert (image in text, "--max-tokens=9" in text, "hunter2" in text) == (True, True, False)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"tools": [tool(toolNames=["read"], requireApproval=["write"])]},
+        {"tools": [], "modelConfig": ""},
+        {"tools": [], "systemMessage": ""},
+        {"tools": [], "systemMessage": "{{ .Broken", "promptTemplate": {"dataSources": [{"name": "texts"}]}},
+        {"tools": calls("clerk")},
+    ],
+)
+def test_refused_edit_never_narrows(repo: Repository, fields: dict[str, Any]) -> None:
+    result = review(repo, {}, clerk(**fields))
+    assert "kagent will refuse 1 agent" in result.json["verdict"]
+    assert changes(result, "narrows") == []
+
+
+def test_branch_is_not_blamed_for_main(repo: Repository) -> None:
+    repo.commit()
+    git(repo.path, "branch", "topic")
+    repo.write(clerk(tools=[]))
+    repo.commit()
+    git(repo.path, "checkout", "--quiet", "topic")
+    assert read_review(repo, "main") == ["No agent changed: 1 agent unchanged"]
+
+
+def test_new_tool_is_visible_in_markdown_and_annotated(repo: Repository) -> None:
+    edit = clerk(tools=[tool(toolNames=["read", "erase", "write"], requireApproval=["write"])])
+    review(repo, {}, edit)
+    assert "erase" in "".join(read_review(repo, "-o", "markdown")).partition("<details>")[0]
+    number = [line.strip() for line in edit["clerk.yaml"].splitlines()].index("- erase") + 1
+    assert f"::error file=clerk.yaml,line={number}," in run("diff", "-o", "github", cwd=repo.path).out
