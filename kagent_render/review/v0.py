@@ -104,7 +104,8 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         parent = re.sub(r"^spec\.((declarative|byo)\.)?", "", v0.format_pattern(at[:-1]))
         is_reported = at[:4] in resolved_tools and "headersFrom" not in at  # by `_use_facts`
         if _is_within(parent, _MODELED_FIELDS) and not is_reported:
-            yield literal_fact(topics.SETTING, path, v0.format_pattern(at), str(member.get(*at)))
+            for fact in setting_facts(path, f"{v0.format_pattern(at[:-1])}.", {at[-1]: member.get(*at)}):
+                yield replace(fact, field=None)  # No rule applies, even if the name looks familiar.
     for name, value in as_mapping(member.get("metadata", "annotations")).items():
         topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
         yield literal_fact(topic, path, f"annotation {name}", str(value))
