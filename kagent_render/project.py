@@ -258,7 +258,7 @@ class Plan:
     @property
     def pairs(self) -> list[str]:
         """The `namespace/harness/template` of each agent that has a lock in the plan."""
-        return [str(it.owner) for it in self.report.pairs if self.writable and it.revision is not None]
+        return [str(pair.owner) for pair in self.report.pairs if self.writable and pair.revision is not None]
 
     def revision(self, pair: str) -> Revision:
         """Return the planned lock and ActorTemplates of an agent, given as `namespace/harness/template`.
@@ -296,13 +296,13 @@ class Plan:
         paths += (path for entry in run.preparation.entrypoints for path in entry.inputs) if run else ()
         packages = run.preparation.packages.values() if run else ()
         skills = (
-            Path(it.location)
-            for it in packages
-            if isinstance(it, Package) and Path(it.location).is_absolute()
+            Path(package.location)
+            for package in packages
+            if isinstance(package, Package) and Path(package.location).is_absolute()
         )
         return [
             *(root.directory / path for path in paths),
-            *(path for it in skills for path in it.rglob("*")),
+            *(path for directory in skills for path in directory.rglob("*")),
         ]
 
     @property

@@ -105,7 +105,9 @@ def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Pa
         root = parse_commit(clone.target, objects.read(clone.target, "commit")[1]).tree
         for _ in range(_MAX_BLOB_REQUESTS):
             entries = _TreeWalker(objects, root, limits).collect(paths)
-            missing = {it.id for it in entries.values() if not it.is_directory and it.id not in objects}
+            missing = {
+                entry.id for entry in entries.values() if not entry.is_directory and entry.id not in objects
+            }
             if not missing:
                 return _checkout(entries, objects, limits)
             clone.fetch_blobs(missing)

@@ -97,7 +97,7 @@ def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
     """
     for errors in (True, False):  # Argo CD truncates the text, so the errors of all roots come first
         for report in generated.reports:
-            selected = [it for it in report.diagnostics if it.is_error == errors]
+            selected = [diagnostic for diagnostic in report.diagnostics if diagnostic.is_error == errors]
             print_diagnostics(dataclasses.replace(report, diagnostics=selected), options, excerpts=False)
     for report in generated.reports:
         print_summary(_format_summary(report, generated), report, options, named=len(generated.reports) > 1)

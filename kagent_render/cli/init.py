@@ -87,10 +87,15 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
 
 
 def _adopt(path: Path, survey: Survey, target: str) -> None:
-    configs = {name: propose_config(survey, name, target, it) for name, it in survey.environments.items()}
+    configs = {
+        name: propose_config(survey, name, target, entrypoints)
+        for name, entrypoints in survey.environments.items()
+    }
     if len(configs) > 1:
         click.echo("creating a project per environment, since entry points define the same objects", err=True)
-    _create_project(path, {posixpath.join(name, CONFIG_FILE): it[0] for name, it in configs.items()}, target)
+    _create_project(
+        path, {posixpath.join(name, CONFIG_FILE): proposal[0] for name, proposal in configs.items()}, target
+    )
     lines = (
         [f"objects without a namespace go into `{survey.namespace}`; see spec.namespace"]
         if survey.namespace
@@ -101,17 +106,20 @@ def _adopt(path: Path, survey: Survey, target: str) -> None:
     if directories := survey.separate_directories:
         problem = "are not part of any environment" if len(configs) > 1 else "are defined more than once"
         lines.append(f"some objects {problem}; give their directories separate projects:")
-        lines += [f"  kagent-render init {shlex.quote(str(path / it))}" for it in directories]
+        lines += [f"  kagent-render init {shlex.quote(str(path / directory))}" for directory in directories]
     step = "migrate --dry-run" if survey.needs_migration and target != V0_TARGET else "render"
     lines.append(f"next: kagent-render {step} {shlex.quote(str(path))}")
     click.echo("\n".join(map(printable, lines)), err=True)
 
 
 def _print_survey(survey: Survey) -> None:
-    problems = [replace(it, severity=Severity.WARNING) if it.is_error else it for it in survey.diagnostics]
+    problems = [
+        replace(problem, severity=Severity.WARNING) if problem.is_error else problem
+        for problem in survey.diagnostics
+    ]
     print_diagnostics(RootReport(survey.root, (), problems, ()), CliOptions(survey.root.directory))
     names: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
-    for ref in (it.ref for it in survey.objects):
+    for ref in (document.ref for document in survey.objects):
         names[ref.kind, ref.api_version].add("/".join(filter(None, (ref.namespace, ref.name))))
     lines = []
     for (kind, version), found in sorted(names.items()):
@@ -119,13 +127,13 @@ def _print_survey(survey: Survey) -> None:
         lines.append(f"found {noun} of {version}")
         lines += [f"  {name}" for name in sorted(found) if "Agent" in kind]
     lines.append(f"found {plural(len(survey.entrypoints), 'entry point')}")
-    lines += [f"  {it.kind}: {it.label}" for it in survey.entrypoints]
+    lines += [f"  {entry.kind}: {entry.label}" for entry in survey.entrypoints]
     click.echo("\n".join(map(printable, lines)) + "\n", err=True)
 
 
 def _require_absent(path: Path, names: Iterable[str]) -> None:
     for name in names:
-        if link := next((it for it in Path(name).parents[:-1] if (path / it).is_symlink()), None):
+        if link := next((parent for parent in Path(name).parents[:-1] if (path / parent).is_symlink()), None):
             raise RenderError(
                 f"`{path / link}` is a symbolic link", "remove it, or choose an empty directory"
             )
@@ -137,7 +145,7 @@ def _require_absent(path: Path, names: Iterable[str]) -> None:
 
 def _create_project(path: Path, texts: Mapping[str, str], target: str) -> None:
     _require_absent(path, texts)
-    check_not_deployed(path, [it for it in texts if it.endswith(CONFIG_FILE)])
+    check_not_deployed(path, [name for name in texts if name.endswith(CONFIG_FILE)])
     for name, text in texts.items():
         write_file(path / name, text.encode(), project=path)
         click.echo(f"wrote {path / name}", err=True)

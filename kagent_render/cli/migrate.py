@@ -62,16 +62,18 @@ def command(
     options = CliOptions(path, offline=offline, verbose=True)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
     if allow_shell:
-        migration.findings = [it for it in migration.findings if not is_shell_warning(it.diagnostic)]
+        migration.findings = [
+            finding for finding in migration.findings if not is_shell_warning(finding.diagnostic)
+        ]
     if dry_run:
         click.echo(
             "".join(line for edit in migration.edits for line in _hide_credentials(edit.diff())), nl=False
         )
     _print_findings(migration, options)
-    errors = [it for it in migration.findings if it.diagnostic.is_error]
+    errors = [finding for finding in migration.findings if finding.diagnostic.is_error]
     if not migration.edits:
         if errors:
-            can_skip = not keep_going and any(it.source for it in errors)
+            can_skip = not keep_going and any(error.source for error in errors)
             hint = "fix the errors above" + (
                 ", or pass `--keep-going` to convert the other Agents" if can_skip else ""
             )
@@ -79,8 +81,12 @@ def command(
             raise SystemExit(ExitCode.FINDINGS)
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
         return
-    warnings = [it.diagnostic for it in migration.findings if it.diagnostic.severity is Severity.WARNING]
-    losses = [it for it in warnings if it.reason is Reason.MIGRATION_LOSSY]
+    warnings = [
+        finding.diagnostic
+        for finding in migration.findings
+        if finding.diagnostic.severity is Severity.WARNING
+    ]
+    losses = [warning for warning in warnings if warning.reason is Reason.MIGRATION_LOSSY]
     if losses and not allow_lossy:
         flag = "--allow-shell" if all(map(is_shell_warning, losses)) else "--allow-lossy"
         message = "nothing was migrated, because the conversion drops settings or widens access"
@@ -111,16 +117,20 @@ def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
 
 
 def _print_findings(migration: Migration, options: CliOptions) -> None:
-    roots = {it.root.directory: it.root for it in migration.findings}
+    roots = {finding.root.directory: finding.root for finding in migration.findings}
     for directory, root in roots.items():
-        diagnostics = [it.diagnostic for it in migration.findings if it.root.directory == directory]
+        diagnostics = [
+            finding.diagnostic for finding in migration.findings if finding.root.directory == directory
+        ]
         # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
         unique = {
             (
-                it.message,
-                None if (it.is_error and it.object) or is_shell_warning(it) else (it.source, it.field),
-            ): it
-            for it in diagnostics
+                problem.message,
+                None
+                if (problem.is_error and problem.object) or is_shell_warning(problem)
+                else (problem.source, problem.field),
+            ): problem
+            for problem in diagnostics
         }
         report = RootReport(root, (), list(unique.values()), ())
         print_project_heading(report, options, named=len(roots) > 1)
@@ -129,21 +139,25 @@ def _print_findings(migration: Migration, options: CliOptions) -> None:
 
 def _print_summary(migration: Migration, *, dry_run: bool) -> None:
     lines = [
-        f"{'removed' if it.after is None else 'wrote'} {os.path.relpath(it.path)}"
-        for it in migration.edits
+        f"{'removed' if edit.after is None else 'wrote'} {os.path.relpath(edit.path)}"
+        for edit in migration.edits
         if not dry_run
     ]
-    kinds = Counter(it.ref.kind for it in migration.converted)
+    kinds = Counter(source.ref.kind for source in migration.converted)
     counts = ", ".join(plural(count, kind) for kind, count in sorted(kinds.items()))
     lines.append(f"{'would convert' if dry_run else 'converted'} {counts}")
     if migration.remaining:
         lines.append(
             f"left {plural(len(migration.remaining), 'agent')} on kagent 0.x, for the reasons above:"
         )
-        errors = {it.source: it.diagnostic for it in reversed(migration.findings) if it.diagnostic.is_error}
+        errors = {
+            finding.source: finding.diagnostic
+            for finding in reversed(migration.findings)
+            if finding.diagnostic.is_error
+        }
         for agent in migration.remaining:
             reason = errors[agent].reason if agent in errors else Reason.AGENT_NOT_COMPILED
             lines.append(f"  {agent.ref} in {os.path.relpath(agent.file)} ({reason.value})")
-    if any(is_external(it.written) for it in migration.converted):
+    if any(is_external(source.written) for source in migration.converted):
         lines.append("note: after you install kagent 1.0, record the objects in .kagent/external/ again")
     click.echo("\n".join(map(printable, lines)), err=True)

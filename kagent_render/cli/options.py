@@ -144,7 +144,9 @@ def _parse_options(values: dict[str, Any]) -> CliOptions:
     if values.get("max_size") and values["output"] != "markdown":
         raise click.UsageError("`--max-size` requires `-o markdown`")
     values.setdefault("path", Path())
-    fields = {it.name: values.pop(it.name) for it in dataclasses.fields(CliOptions) if it.name in values}
+    fields = {
+        field.name: values.pop(field.name) for field in dataclasses.fields(CliOptions) if field.name in values
+    }
     return CliOptions(
         **{name: value for name, value in fields.items() if value is not None},
         format=values.pop("output", "text"),

@@ -77,8 +77,10 @@ def print_reports(
     from kagent_render.common.diagnostics.ci import escape_workflow_commands
 
     summaries = [
-        format_summary_line(format_summary(it), it, options, Style(), named=named, stopped=fails(it))
-        for it in reports
+        format_summary_line(
+            format_summary(report), report, options, Style(), named=named, stopped=fails(report)
+        )
+        for report in reports
     ]
     click.echo(_format_findings(reports, summaries, options), nl=False)
     for line in summaries:  # GitHub Actions also reads workflow commands from stderr.
@@ -130,8 +132,8 @@ def print_json(reports: Sequence[RootReport]) -> None:
 
 def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
     """Return the part of a command's JSON output that lists agents, PlatformAgents and AgentPlugins."""
-    subject: dict[str, Any] = {"pairs": [_agent_to_json(it) for report in reports for it in report.pairs]}
-    agents = [_agent_to_json(it) for report in reports for it in report.platform_agents]
+    subject: dict[str, Any] = {"pairs": [_agent_to_json(pair) for report in reports for pair in report.pairs]}
+    agents = [_agent_to_json(agent) for report in reports for agent in report.platform_agents]
     plugins = [_plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)]
     if agents or plugins:
         subject |= {"platformAgents": agents, "agentPlugins": plugins}
@@ -170,8 +172,13 @@ def build_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) ->
 
 def _agent_to_json(agent: AgentResult) -> dict[str, Any]:
     conditions = [
-        {"type": it.type.value, "status": str(it.status), "reason": it.reason, "message": it.message}
-        for it in agent.conditions
+        {
+            "type": condition.type.value,
+            "status": str(condition.status),
+            "reason": condition.reason,
+            "message": condition.message,
+        }
+        for condition in agent.conditions
     ]
     return {**dataclasses.asdict(agent.owner), "revision": agent.revision, "conditions": conditions}
 
@@ -183,7 +190,10 @@ def _plugin_statuses(report: RootReport) -> list[tuple[PluginStatus, CompiledAge
     agents = report.run.preparation.agents
     statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in agents.orphans]
     statuses += [
-        (status, it.compiled) for it in agents.outcomes if it.compiled for status in it.compiled.statuses
+        (status, outcome.compiled)
+        for outcome in agents.outcomes
+        if outcome.compiled
+        for status in outcome.compiled.statuses
     ]
     return sorted(statuses, key=lambda item: (item[0].plugin.namespace, item[0].plugin.name))
 
@@ -270,7 +280,7 @@ def format_subject_counts(pairs: int, agents: int) -> str:
 def format_prepared(report: RootReport) -> str:
     """Count the agents that were rendered, for example as "2 agents prepared"."""
     groups = (report.pairs, report.platform_agents)
-    pairs, agents = (sum(it.revision is not None for it in group) for group in groups)
+    pairs, agents = (sum(agent.revision is not None for agent in group) for group in groups)
     return f"{format_subject_counts(pairs, agents)} prepared"
 
 

@@ -62,7 +62,12 @@ class Selection:
     def report(self) -> RootReport:
         """The errors of the project and the selected agents, plus warnings about uncompiled agents."""
         general = (item for item in self.preparation.all_diagnostics if item.pair is None)
-        own = (item for it in self.preparation.outcomes if it.pair in self.agents for item in it.diagnostics)
+        own = (
+            item
+            for outcome in self.preparation.outcomes
+            if outcome.pair in self.agents
+            for item in outcome.diagnostics
+        )
         errors = deduplicate(
             [item for item in (*general, *own) if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
         )
@@ -90,8 +95,11 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
             raise _unknown_agent_error(text, known)
         selected |= matches
     return [
-        replace(it, agents={owner: name for owner, name in it.agents.items() if owner in (selected or known)})
-        for it in projects
+        replace(
+            project,
+            agents={owner: name for owner, name in project.agents.items() if owner in (selected or known)},
+        )
+        for project in projects
     ]
 
 

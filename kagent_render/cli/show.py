@@ -214,7 +214,10 @@ def _member_rows(member: _Json, verbose: bool) -> Iterator[_Row]:
         prompt[_PROMPT_LINES:] = [f"… {plural(len(prompt) - _PROMPT_LINES, 'more line')} with -v"]
     yield "Prompt", prompt
     yield "Tools", [line for server in member["servers"] for line in _format_server(server)]
-    yield "Skills", [f"{it['name']} from {abbreviate_hashes(it['source'])}" for it in member["skills"]]
+    yield (
+        "Skills",
+        [f"{skill['name']} from {abbreviate_hashes(skill['source'])}" for skill in member["skills"]],
+    )
 
 
 def _format_server(server: _Json) -> Iterator[str]:
@@ -253,9 +256,13 @@ def _runtime_rows(agent: _Json, verbose: bool) -> Iterator[_Row]:
         features = runtime["capabilities"].items()
         yield (
             "Supports",
-            [", ".join(_format_feature(name, it["value"]) for name, it in features if it["value"])],
+            [
+                ", ".join(
+                    _format_feature(name, feature["value"]) for name, feature in features if feature["value"]
+                )
+            ],
         )
-        yield "Lacks", filter(None, [", ".join(name for name, it in features if not it["value"])])
+        yield "Lacks", filter(None, [", ".join(name for name, feature in features if not feature["value"])])
 
 
 def _format_feature(name: str, value: CapabilityValue) -> str:

@@ -80,7 +80,9 @@ def _describe(update: Update) -> dict[str, Any]:
 def _print_result(result: UpgradeResult, options: CliOptions) -> None:
     for report in result.reports:
         print_diagnostics(report, options)
-        rows = [_describe(it) for it in result.updates if it.root.directory == report.root.directory]
+        rows = [
+            _describe(update) for update in result.updates if update.root.directory == report.root.directory
+        ]
         for row in rows:
             change = f"{row['current'] or 'not pinned'} → {row['latest']}"
             click.echo(printable(f"{row['object']} in {row['path']}"))
@@ -94,7 +96,9 @@ def _print_result(result: UpgradeResult, options: CliOptions) -> None:
         else:
             summary = "nothing to upgrade"
         print_summary(summary, report, options, named=len(result.reports) > 1, stopped=result.failed)
-    edited = (it.root.directory / place.path for it in result.updates for place in it.pin.occurrences)
+    edited = (
+        update.root.directory / place.path for update in result.updates for place in update.pin.occurrences
+    )
     if result.written and not all(path.resolve().is_relative_to(options.path.resolve()) for path in edited):
         hint = Style(options.color).hint("hint")
         text = "files outside this directory changed; render any other projects that use them"

@@ -104,7 +104,11 @@ def _to_json(artifact: VendoredArtifact, result: VendoredRoot) -> dict[str, Any]
 
 def _print_table(result: VendoredRoot, options: CliOptions) -> None:
     """Print the changed artifacts. With `--verbose`, include unchanged ones and show full paths."""
-    shown = [it for it in result.artifacts if options.verbose or it.state is not ArtifactState.KEPT]
+    shown = [
+        artifact
+        for artifact in result.artifacts
+        if options.verbose or artifact.state is not ArtifactState.KEPT
+    ]
     if len(shown) > _MAX_LISTED_ARTIFACTS and not options.verbose:
         return
     rows = [_format_row(artifact, result, verbose=options.verbose) for artifact in shown]

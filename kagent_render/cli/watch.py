@@ -55,7 +55,7 @@ def command(options: CliOptions, keep_going: bool) -> None:
         received.append(number)
         raise KeyboardInterrupt
 
-    previous = {it: signal.signal(it, interrupt) for it in (signal.SIGINT, signal.SIGTERM)}
+    previous = {signum: signal.signal(signum, interrupt) for signum in (signal.SIGINT, signal.SIGTERM)}
     try:
         with suppress(KeyboardInterrupt):
             _watch_until_signal(_WatchSession(options, keep_going=keep_going), received)
@@ -129,7 +129,7 @@ class _WatchSession:
         """
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
         wanted = {*(above or [self._options.path]), *self._build_directories}
-        return {it: _inode(it) for it in wanted if wanted.isdisjoint(it.parents)}
+        return {directory: _inode(directory) for directory in wanted if wanted.isdisjoint(directory.parents)}
 
     def is_relevant(self, path: str) -> bool:
         """Return True if a change to `path` should make `watch` render or check again."""
@@ -208,7 +208,11 @@ class _WatchSession:
     def _update_roots(self, reports: Sequence[RootReport]) -> None:
         if not self._options.locked:
             projects = (report.root for report in reports)
-            self._outputs = [it.directory / it.config.output for it in projects if it.config is not None]
+            self._outputs = [
+                project.directory / project.config.output
+                for project in projects
+                if project.config is not None
+            ]
         roots = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
         self._roots = roots or self._roots
         self._build_inputs = {

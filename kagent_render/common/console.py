@@ -121,7 +121,7 @@ class Command(click.Command):
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the options without a section first, then each section in the order of its first option."""
         sections: dict[str, list[tuple[str, str]]] = {}
-        for option in sorted(self.get_params(ctx), key=lambda it: isinstance(it, Option)):
+        for option in sorted(self.get_params(ctx), key=lambda parameter: isinstance(parameter, Option)):
             if isinstance(option, click.Option) and (record := option.get_help_record(ctx)):
                 sections.setdefault(getattr(option, "section", "Options"), []).append(record)
         for title, records in sections.items():
@@ -258,7 +258,7 @@ class LazyGroup(click.Group):
             for program, names in _MAIN_COMMANDS.items():
                 if args[0] in names:
                     ctx.fail(f"No such command {args[0]!r}. Did you mean '{program} {args[0]}'?")
-            known = [it for it in _SYNONYMS.get(args[0], ()) if it in self._names]
+            known = [synonym for synonym in _SYNONYMS.get(args[0], ()) if synonym in self._names]
             for name in (*known, *get_close_matches(args[0], self._names, 1)):
                 ctx.fail(f"No such command {args[0]!r}. Did you mean {name!r}?")
         return super().resolve_command(ctx, args)

@@ -32,14 +32,16 @@ def _value_methods(cls: Any) -> dict[str, object]:
     """Build the methods that `dataclass` would compile, honoring the options of each `field()`."""
     declared = fields(cls)
     # `attrgetter` needs at least one name, and a class may have no fields.
-    compared = attrgetter("__module__", *(it.name for it in declared if it.compare))
-    hashed = attrgetter("__module__", *(it.name for it in declared if it.compare and it.hash is not False))
+    compared = attrgetter("__module__", *(field.name for field in declared if field.compare))
+    hashed = attrgetter(
+        "__module__", *(field.name for field in declared if field.compare and field.hash is not False)
+    )
 
     def equals(self: object, other: object) -> Any:
         return compared(self) == compared(other) if type(other) is type(self) else NotImplemented
 
     def describe(self: object) -> str:
-        shown = ", ".join(f"{it.name}={getattr(self, it.name)!r}" for it in declared if it.repr)
+        shown = ", ".join(f"{field.name}={getattr(self, field.name)!r}" for field in declared if field.repr)
         return f"{type(self).__qualname__}({shown})"
 
     return {"__eq__": equals, "__hash__": lambda self: hash(hashed(self)), "__repr__": describe}

@@ -427,7 +427,9 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
     """
     for provider in bundle.providers:
         # kagent's controller sends each model its own key, whatever the environment contains.
-        variable = _api_key_variable(provider, {it.name: it for it in provider.env} if bundle.stock else env)
+        variable = _api_key_variable(
+            provider, {entry.name: entry for entry in provider.env} if bundle.stock else env
+        )
         if variable is None or not _is_original_reference(variable, provider.env):
             continue
         for use in model_uses(provider, adapter):

@@ -189,7 +189,7 @@ def prepare(
         decoded, refused = add_shared_objects(decoded)
         diagnostics += refused
         v0_agents = tuple(compile_v0_agents(documents, pins, find_service, strict=strict))
-        diagnostics = [it for it in diagnostics if not _is_about_v0_support(it)]
+        diagnostics = [diagnostic for diagnostic in diagnostics if not _is_about_v0_support(diagnostic)]
     if config.replaces_runtimes:
         decoded, omitted = add_templates(decoded, v0_agents)
         diagnostics, v0_agents = [*diagnostics, *omitted], ()
@@ -213,11 +213,11 @@ def prepare(
     )
     diagnostics += [*errors, *records.errors, *pins.errors]
     servers = {
-        *(it.identity for it in inventory.mcp_servers.values()),
+        *(server.identity for server in inventory.mcp_servers.values()),
         *(key[1:] for key in inventory.broken),
     }
     diagnostics += find_mistakes(inventory, config, is_preview=adapt is not None)
-    diagnostics += pins.check_used(servers.union(*(it.pinned_servers for it in v0_agents)))
+    diagnostics += pins.check_used(servers.union(*(agent.pinned_servers for agent in v0_agents)))
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
     diagnostics = escalate_warnings(diagnostics, strict=strict)
@@ -233,7 +233,9 @@ def prepare(
         for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
     )
     outcomes: tuple[PairOutcome | V0Agent, ...] = (*pairs, *v0_agents)
-    combined = deduplicate([*diagnostics, *(diagnostic for it in outcomes for diagnostic in it.diagnostics)])
+    combined = deduplicate(
+        [*diagnostics, *(diagnostic for outcome in outcomes for diagnostic in outcome.diagnostics)]
+    )
     return Preparation(
         tuple(documents),
         digested,
@@ -477,7 +479,9 @@ def _compile_boundaries(
             actor = _build_actor_template(compiled, policy)
             manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
         boundaries.append((compiled, manifest))
-    return tuple(boundaries), [it for it in diagnostics if not it.source or it.source.path != STAND_IN_PATH]
+    return tuple(boundaries), [
+        problem for problem in diagnostics if not problem.source or problem.source.path != STAND_IN_PATH
+    ]
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:

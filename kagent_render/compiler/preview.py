@@ -91,5 +91,7 @@ def map_templates(inventory: Inventory, change: Callable[[AgentTemplate], AgentT
         for key, agent in inventory.agents.items()
     }
     return replace(
-        inventory, agents=agents, templates={key: change(it) for key, it in inventory.templates.items()}
+        inventory,
+        agents=agents,
+        templates={key: change(template) for key, template in inventory.templates.items()},
     )

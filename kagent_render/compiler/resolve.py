@@ -212,7 +212,9 @@ class _Resolver:
 
     def _resolve_provider(self, model: ModelConfig) -> Provider | None:
         provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
-        self.blocked |= any(self._caused_by_invalid_secret(it, model) for it in diagnostics if it.is_error)
+        self.blocked |= any(
+            self._caused_by_invalid_secret(problem, model) for problem in diagnostics if problem.is_error
+        )
         self.diagnostics.extend(
             diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
         )

@@ -103,7 +103,11 @@ def plan_branch_update(
     reports = [_plan_project(branch, root, options, progress, keep_going) for root in source.roots]
     if any(report.aborted for report in reports):
         return BranchUpdate(reports, {}, (), blocked=True)
-    runs = {output_path(it.root.repo_path, it.run.config.output): it.run for it in reports if it.run}
+    runs = {
+        output_path(report.root.repo_path, report.run.config.output): report.run
+        for report in reports
+        if report.run
+    }
     if not allow_empty:
         _check_not_emptied(runs, abandoned)
     changes: dict[str, bytes | None] = {}
@@ -115,7 +119,7 @@ def plan_branch_update(
     for project in {*managed, *inputs}:
         changes.update(_copy_server_inputs(branch, project, inputs.get(project)))
     _check_not_blocked(branch, changes)
-    subjects = [f"{owner} removed" for it in abandoned.values() for owner in find_removed_owners(it)]
+    subjects = [f"{owner} removed" for files in abandoned.values() for owner in find_removed_owners(files)]
     subjects += [line for report in reports for line in _describe_changes(report)]
     return BranchUpdate(reports, changes, subjects, blocked=False)
 
@@ -170,7 +174,7 @@ def _plan_project(
     output = GitOutputReader(root.output_files, config.output)
     report, _ = plan_write(
         agents,
-        lambda it: [plan_and_compare(root, options, preparation, it, output)],
+        lambda planned: [plan_and_compare(root, options, preparation, planned, output)],
         keep_going=keep_going,
         strict=options.strict,
     )

@@ -66,7 +66,9 @@ class GenerateResult:
         """
         if not self.objects and not allow_empty:
             for config in (
-                it.root.config for it in self.reports if it.root.config and it.root.config.locks_only
+                report.root.config
+                for report in self.reports
+                if report.root.config and report.root.config.locks_only
             ):
                 raise RenderError(
                     f"the target `{config.target}` produces no objects to apply",

@@ -45,8 +45,8 @@ def find_impact(overview: Overview, query: str, path: str) -> Impact | None:
                 if chain not in impact.setdefault(owner, []):
                     impact[owner].append(chain)
     declared = (
-        _match(Dependency(it.kind, it.name, path=it.path), it.namespace, query, path)
-        for it in overview.objects
+        _match(Dependency(declared.kind, declared.name, path=declared.path), declared.namespace, query, path)
+        for declared in overview.objects
     )
     return impact if impact or any(declared) else None
 
@@ -54,7 +54,7 @@ def find_impact(overview: Overview, query: str, path: str) -> Impact | None:
 def list_objects(overview: Overview) -> set[str]:
     """Return the `KIND/NAME` of every object that is defined or used."""
     used = {step.label for _, (_, steps) in _list_routes(overview) for step in steps}
-    return used | {f"{it.kind}/{it.name}" for it in overview.objects}
+    return used | {f"{declared.kind}/{declared.name}" for declared in overview.objects}
 
 
 def mark_affected(impact: Impact) -> Marked:
@@ -96,7 +96,7 @@ def _pair_routes(pair: PairView) -> Iterator[_Route]:
         template = Dependency(agent.template_kind, agent.template, path=agent.source)
         for path, steps in _routes_through(template, agent.uses, agent.path):
             # An EgressPolicy belongs to the Agent, not to a template that other Agents may share.
-            yield path, (*steps[:-1], owner) if any(it.kind == "EgressPolicy" for it in steps) else steps
+            yield path, (*steps[:-1], owner) if any(step.kind == "EgressPolicy" for step in steps) else steps
 
 
 def _platform_routes(view: PlatformView) -> Iterator[_Route]:

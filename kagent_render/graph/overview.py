@@ -218,11 +218,15 @@ def build_overview(preparation: Preparation, config: RenderConfig, names: Mappin
     """Build the overview of the agents in `names`, which maps each agent to its display name."""
     return Overview(
         tuple(
-            _v0_view(it) if isinstance(it, V0Agent) else _pair_view(it, preparation)
-            for it in preparation.outcomes
-            if it.pair in names
+            _v0_view(outcome) if isinstance(outcome, V0Agent) else _pair_view(outcome, preparation)
+            for outcome in preparation.outcomes
+            if outcome.pair in names
         ),
-        tuple(_platform_view(it, preparation) for it in preparation.agents.outcomes if it.ref in names),
+        tuple(
+            _platform_view(outcome, preparation)
+            for outcome in preparation.agents.outcomes
+            if outcome.ref in names
+        ),
         config.document.path,
         tuple(image_dependency(_pause_image(config))),
         tuple(_declared_objects(preparation.inventory)),
@@ -290,33 +294,33 @@ def _v0_view(agent: V0Agent) -> PairView:
         HarnessView(""),
         tuple(
             AgentView(
-                it.path,
-                it.path.rpartition("/")[2] or it.name,
-                it.name,
-                Isolation.DEDICATED if it.path else Isolation.SHARED,
-                it.path.rpartition("/")[0] if it.path else None,
-                it.path,
-                it.document.path if it.document else "",
-                _merge_duplicates(_v0_dependencies(it)),
-                it.document.ref.kind if it.document else "Agent",
+                member.path,
+                member.path.rpartition("/")[2] or member.name,
+                member.name,
+                Isolation.DEDICATED if member.path else Isolation.SHARED,
+                member.path.rpartition("/")[0] if member.path else None,
+                member.path,
+                member.document.path if member.document else "",
+                _merge_duplicates(_v0_dependencies(member)),
+                member.document.ref.kind if member.document else "Agent",
             )
-            for it in agent.members
+            for member in agent.members
         ),
-        tuple(RuntimeView(it.path) for it in agent.members),
+        tuple(RuntimeView(member.path) for member in agent.members),
     )
 
 
 def _v0_dependencies(member: Member) -> Iterator[Dependency]:
     yield from image_dependency(member.image)
-    for use in (it for it in member.uses if it.referrer is member.document and "agent" not in it.tool):
+    for use in (use for use in member.uses if use.referrer is member.document and "agent" not in use.tool):
         tools = tuple(get_list(use.tool, "mcpServer", "toolNames") or [ALL_TOOLS]) if use.is_server else ()
-        indirect = (it for it in member.uses if it.referrer in use.definitions)
-        for it, details, through in (
+        indirect = (other for other in member.uses if other.referrer in use.definitions)
+        for reference, details, through in (
             (use, tools, ""),
-            *((it, (), f"{use.kind}/{use.name}") for it in indirect),
+            *((other, (), f"{use.kind}/{use.name}") for other in indirect),
         ):
-            path = it.definitions[0].path if it.definitions else None
-            yield Dependency(it.kind, it.name, details, it.keys, through, path)
+            path = reference.definitions[0].path if reference.definitions else None
+            yield Dependency(reference.kind, reference.name, details, reference.keys, through, path)
     for artifact in pin_skills(member):
         if source := parse_safe_identity(dict(artifact.source)):
             yield _artifact(source, (artifact.skills[0].name,))

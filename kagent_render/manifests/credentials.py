@@ -93,8 +93,8 @@ def find_key(text: str) -> str | None:
     if match := _PRIVATE_KEY_BODY.search(text):
         return match[0]
     # Of a URL, only the password counts.
-    tokens = (it[0].rpartition(":")[2].partition("@")[0] for it in _FULL_TOKEN.finditer(text))
-    return next((it for it in tokens if _is_random(it) and "EXAMPLE" not in it), None)
+    tokens = (match[0].rpartition(":")[2].partition("@")[0] for match in _FULL_TOKEN.finditer(text))
+    return next((token for token in tokens if _is_random(token) and "EXAMPLE" not in token), None)
 
 
 def is_opaque_key(name: str) -> bool:

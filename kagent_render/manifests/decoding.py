@@ -225,7 +225,7 @@ def _decode_primary(
 
 def check_readable(document: Document) -> list[Diagnostic]:
     """Report an object that is encrypted, or whose name, namespace or labels are invalid."""
-    envelope = (it for it in _check_envelope(document) if it.reason is Reason.INVALID_SPEC)
+    envelope = (problem for problem in _check_envelope(document) if problem.reason is Reason.INVALID_SPEC)
     return [*_check_not_encrypted(document), *envelope]
 
 
@@ -296,7 +296,7 @@ class _InventoryBuilder:
     broken: set[ObjectKey] = field(default_factory=set)
 
     def add(self, decoded: DecodedDocument) -> None:
-        if decoded.resource is None and not any(it.is_error for it in decoded.diagnostics):
+        if decoded.resource is None and not any(problem.is_error for problem in decoded.diagnostics):
             self.diagnostics += decoded.diagnostics
             return
         identity = _object_key(decoded)
@@ -362,7 +362,7 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
         hint = "use one project per environment, each with its own `spec.entrypoints`"
         # A deployer's label is `FILE (NAME)`, and `spec.entrypoints` can select only whole files.
-        file, other = (it.rpartition(" (")[0] for it in (first.entrypoint, document.entrypoint))
+        file, other = (label.rpartition(" (")[0] for label in (first.entrypoint, document.entrypoint))
         if file == other and file.endswith(MANIFEST_SUFFIXES):
             hint = f"split `{file}` into one file per environment, and list each in a separate project"
         return document.diagnostic(

@@ -61,7 +61,7 @@ def as_yaml(path: str, data: bytes) -> bytes:
     if not path.endswith(".json"):
         return data
     return _JSON_ESCAPE.sub(
-        lambda it: it[0] if it[0] == rb"\\" else json.loads(b'"%b"' % it[0]).encode(), data
+        lambda match: match[0] if match[0] == rb"\\" else json.loads(b'"%b"' % match[0]).encode(), data
     )
 
 

@@ -153,7 +153,7 @@ class ToolPin:
     def select(self, names: Collection[str]) -> "ToolPin":
         """Return a copy with only the tools in `names`, or with all tools if `names` is empty."""
         return replace(
-            self, tools={name: it for name, it in self.tools.items() if name in names or not names}
+            self, tools={name: tool for name, tool in self.tools.items() if name in names or not names}
         )
 
     def check_names(self, document: Document, field: FieldPath, names: Sequence[str]) -> Iterator[Diagnostic]:
@@ -212,8 +212,11 @@ NO_PINS: Final = ToolPins()
 def read_pins(reader: Reader) -> ToolPins:
     """Read a project's reviewed tool definitions from `.kagent/tools/`, with one error per invalid file."""
     listing = reader.files(PIN_DIRECTORY)
-    errors = [_error(it.path, str(it), "correct its permissions") for it in listing.unreadable]
-    errors += [_error(it.path, f"a pin {it.reason.value}", "use a regular file") for it in listing.skipped]
+    errors = [_error(error.path, str(error), "correct its permissions") for error in listing.unreadable]
+    errors += [
+        _error(skipped.path, f"a pin {skipped.reason.value}", "use a regular file")
+        for skipped in listing.skipped
+    ]
     pins: dict[tuple[str, str], ToolPin | None] = {}
     for path in listing.paths:
         if not (match := _PATH.fullmatch(path)):

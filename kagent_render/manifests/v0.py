@@ -118,22 +118,22 @@ def as_v1alpha2(document: Document) -> Document:
     if ref.api_version != FIRST_VERSION or not isinstance(spec, dict):
         return document
     if ref.kind == "ModelConfig":
-        spec = {"apiKeySecret" if key == "apiKeySecretRef" else key: it for key, it in spec.items()}
+        spec = {"apiKeySecret" if key == "apiKeySecretRef" else key: content for key, content in spec.items()}
         return replace(document, value={**document.value, "spec": spec})
     if ref.kind != "Agent" or "declarative" in spec or "byo" in spec:
         return document
-    moved = {key: it for key, it in spec.items() if key not in ("description", "memory")}
-    kept = {key: it for key, it in spec.items() if key not in moved}
+    moved = {key: content for key, content in spec.items() if key not in ("description", "memory")}
+    kept = {key: content for key, content in spec.items() if key not in moved}
     if isinstance(tools := moved.get("tools"), list):
         moved["tools"] = list(map(_convert_tool, tools))
-    view = translate_fields(document, lambda field: tuple(it for it in field if it != "declarative"))
+    view = translate_fields(document, lambda field: tuple(part for part in field if part != "declarative"))
     return replace(view, value={**document.value, "spec": {**kept, "declarative": moved}})
 
 
 def _convert_tool(tool: Any) -> Any:
     for key, field, kind in (("mcpServer", "toolServer", "ToolServer"), ("agent", "ref", "Agent")):
         if name := get_field(tool, key, field):
-            rest = {other: it for other, it in tool[key].items() if other != field}
+            rest = {other: content for other, content in tool[key].items() if other != field}
             return {**tool, key: {**rest, "kind": kind, "name": name}}
     return tool
 
@@ -194,7 +194,7 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
     """Yield the field, name and entry of each skill. The agent's fields must have the expected types."""
     for key in ("refs", "gitRefs", "s3Refs"):
         for index, skill in enumerate(get_list(agent.value, "spec", "skills", key)):
-            parts = (str(get_field(skill, it) or "").strip("/") for it in ("path", "url", "uri"))
+            parts = (str(get_field(skill, key) or "").strip("/") for key in ("path", "url", "uri"))
             location = skill if key == "refs" else next(filter(None, parts), "")
             name = re.sub(r"[:@].*|\.(git|zip|tgz|tar\.gz)$", "", posixpath.basename(location))
             yield ("spec", "skills", key, index), get_field(skill, "name") or name, skill
@@ -203,7 +203,7 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
 def merge_headers(server_spec: Any, tool: Any) -> list[Any]:
     """Merge an MCP server's `headersFrom` with that of an agent's `tools` entry, which takes precedence."""
     headers = (*get_list(server_spec, "headersFrom"), *get_list(tool, "headersFrom"))
-    return list({str(get_field(it, "name")): it for it in headers}.values())
+    return list({str(get_field(header, "name")): header for header in headers}.values())
 
 
 def service_server_spec(server: Document, host: str) -> dict[str, Any] | None:
@@ -221,7 +221,9 @@ def service_server_spec(server: Document, host: str) -> dict[str, Any] | None:
         port = get_field(spec, "deployment", "port") or 3000
     else:
         ports = get_list(spec, "ports")
-        ports = [it for it in ports if len(ports) == 1 or str(get_field(it, "appProtocol")).lower() == "mcp"]
+        ports = [
+            port for port in ports if len(ports) == 1 or str(get_field(port, "appProtocol")).lower() == "mcp"
+        ]
         port = annotation("port") or get_field(ports, 0, "port")
     result = {
         "description": f"The {ref.kind} {ref.name}.",

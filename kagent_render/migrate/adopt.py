@@ -87,7 +87,10 @@ class Survey:
     @property
     def needs_migration(self) -> bool:
         """Whether there are kagent 0.x Agents that `migrate` converts."""
-        return any((it.ref.api_version, it.ref.kind) == (OLD_VERSION, "Agent") for it in self.objects)
+        return any(
+            (document.ref.api_version, document.ref.kind) == (OLD_VERSION, "Agent")
+            for document in self.objects
+        )
 
     @property
     def target(self) -> str:
@@ -95,7 +98,7 @@ class Survey:
 
         A directory with a `kagent.dev` Harness gets `ateapi/v1`, because kagent's controller cannot run one.
         """
-        kinds = {(it.ref.group, it.ref.kind) for it in self.objects} | self.chart_agents
+        kinds = {(document.ref.group, document.ref.kind) for document in self.objects} | self.chart_agents
         if (OLD_GROUP, "Harness") in kinds:
             return "ateapi/v1"
         if (NEW_GROUP, "Agent") in kinds:
@@ -115,7 +118,9 @@ class Survey:
         for entry in outermost:
             if not any(_conflict(entry, other) for other in outermost):
                 shared.append(entry)
-            elif fitting := [group for group in groups if not any(_conflict(entry, it) for it in group)]:
+            elif fitting := [
+                group for group in groups if not any(_conflict(entry, other) for other in group)
+            ]:
                 max(fitting, key=lambda group: len(set(_words(group[0])) & set(_words(entry)))).append(entry)
             else:
                 groups.append([entry])
@@ -133,16 +138,24 @@ class Survey:
         A directory is listed if an object that an agent uses is defined both there and in another directory.
         With several environments, a directory is also listed if it has an agent that no entry point builds.
         """
-        built = {it.path for entry in self.entrypoints for it in entry.documents}
+        built = {document.path for entry in self.entrypoints for document in entry.documents}
         built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
         mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
         directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
-        for it in self.objects:
-            directories[it.ref].add(posixpath.dirname(it.path))
-        found = [it for it in self.objects if len(directories[it.ref]) > 1 and it.ref.name in mentioned]
+        for document in self.objects:
+            directories[document.ref].add(posixpath.dirname(document.path))
+        found = [
+            document
+            for document in self.objects
+            if len(directories[document.ref]) > 1 and document.ref.name in mentioned
+        ]
         found += [] if "" in self.environments else self.agents
-        names = {posixpath.dirname(it.path) for it in found if it.path not in built and not is_external(it)}
-        return sorted(it or "." for it in names - self.environments.keys())
+        names = {
+            posixpath.dirname(document.path)
+            for document in found
+            if document.path not in built and not is_external(document)
+        }
+        return sorted(name or "." for name in names - self.environments.keys())
 
     def output(self, directory: str) -> str:
         """Return a name for a project's output directory that the repository does not use yet."""
@@ -150,9 +163,11 @@ class Survey:
             [DEFAULT_OUTPUT], (f"rendered-agents{f'-{n}' if n else ''}" for n in itertools.count())
         )
         listing = self.root.files.files(hidden=True, without=(".git",))
-        paths = (*listing.paths, *(it.path for it in listing.skipped))
+        paths = (*listing.paths, *(skipped.path for skipped in listing.skipped))
         return next(
-            it for it in names if not any(is_within(path, posixpath.join(directory, it)) for path in paths)
+            name
+            for name in names
+            if not any(is_within(path, posixpath.join(directory, name)) for path in paths)
         )
 
 
@@ -188,26 +203,40 @@ def _survey(options: RunOptions) -> Survey | None:
     objects = [*filter(is_primary, sources.documents), *_read_unbuilt(root, sources)]
     chart_agents: frozenset[tuple[str, str]] = frozenset()
     entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
-    used = sorted(it.ref.namespace for it in objects if it.ref.namespace and is_dns_label(it.ref.namespace))
-    if sources.charts or not all(it.ref.namespace for it in objects):
+    used = sorted(
+        document.ref.namespace
+        for document in objects
+        if document.ref.namespace and is_dns_label(document.ref.namespace)
+    )
+    if sources.charts or not all(document.ref.namespace for document in objects):
         namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
     if sources.charts:
-        paths = dict.fromkeys(_outermost_chart(root, it) for it in sources.charts)
-        built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in paths))
-        diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
-        files = (root.checkout.to_repository(path) for it in built.entrypoints for path in it.inputs)
+        paths = dict.fromkeys(_outermost_chart(root, chart) for chart in sources.charts)
+        built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", path) for path in paths))
+        diagnostics += (
+            problem
+            for problem in built.diagnostics
+            if problem.is_error and problem not in sources.diagnostics
+        )
+        files = (root.checkout.to_repository(path) for entry in built.entrypoints for path in entry.inputs)
         texts = filter(mentions_agent, map(root.checkout.peek, filter(root.checkout.find_chart, files)))
         chart_agents = frozenset(
-            (NEW_GROUP if NEW_GROUP.encode() in it else OLD_GROUP, "Agent")
-            for it in filter(_AGENT_IN_TEMPLATE.search, texts)
+            (NEW_GROUP if NEW_GROUP.encode() in text else OLD_GROUP, "Agent")
+            for text in filter(_AGENT_IN_TEMPLATE.search, texts)
         )
-        charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
+        charts = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
         # A `file://` dependency is built as part of the chart that depends on it.
-        for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
+        for chart in (chart for chart in charts if not any(chart.inputs < other.inputs for other in charts)):
             entrypoints.append(chart)
             objects += filter(is_primary, chart.documents)
-            diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
-    may_hide_agents = any(it.is_error or it.reason is Reason.AGENT_NOT_COMPILED for it in diagnostics)
+            diagnostics = [
+                problem
+                for problem in diagnostics
+                if not (problem.source and problem.source.path in chart.inputs)
+            ]
+    may_hide_agents = any(
+        problem.is_error or problem.reason is Reason.AGENT_NOT_COMPILED for problem in diagnostics
+    )
     survey = Survey(root, objects, entrypoints, diagnostics, namespace, chart_agents)
     return survey if objects or may_hide_agents else None
 
@@ -220,25 +249,31 @@ def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointCon
     checkout = root.checkout
     if not checkout.root:
         return ()
-    names = {it.path for it in sources.documents if is_primary(it)}
+    names = {document.path for document in sources.documents if is_primary(document)}
     names.update(path for entry in sources.entrypoints for path in entry.inputs)
-    own = {it for it in map(checkout.to_repository, names) if is_within(it, checkout.root)}
+    own = {path for path in map(checkout.to_repository, names) if is_within(path, checkout.root)}
     finder = Finder(checkout, {}, lambda _: False)
 
-    def is_needed(it: Candidate) -> bool:
-        if it.deployer is None or finder.is_foreign(it):
+    def is_needed(candidate: Candidate) -> bool:
+        if candidate.deployer is None or finder.is_foreign(candidate):
             return False
         # A parent, such as a cluster's root Kustomization, is needed only if it can change its children.
-        changes_children = it.plan.transforms or it.deployer.options.get("postBuild")
-        return not own.isdisjoint(finder.reach(it) if changes_children else it.plan.inputs)
+        changes_children = candidate.plan.transforms or candidate.deployer.options.get("postBuild")
+        return not own.isdisjoint(finder.reach(candidate) if changes_children else candidate.plan.inputs)
 
-    outside = (it for it in finder.manifests if not is_within(it, checkout.root))
-    files = [it for it in outside if mentions_deployer(checkout.peek(it))]
-    found = finder.outermost([it for path in files for it in finder.candidates(path) if is_needed(it)])
+    outside = (path for path in finder.manifests if not is_within(path, checkout.root))
+    files = [path for path in outside if mentions_deployer(checkout.peek(path))]
+    found = finder.outermost(
+        [candidate for path in files for candidate in finder.candidates(path) if is_needed(candidate)]
+    )
     if not found:
         return ()
-    entries = [(it.deployer.kind, checkout.to_project(it.path)) for it in found if it.deployer]
-    reached = {path for it in found for path in finder.reach(it)}
+    entries = [
+        (candidate.deployer.kind, checkout.to_project(candidate.path))
+        for candidate in found
+        if candidate.deployer
+    ]
+    reached = {path for candidate in found for path in finder.reach(candidate)}
     for entry in _merge_nested(sources.entrypoints):
         path = checkout.to_repository(entry.path)
         if (checkout.find_kustomization(path) or path) not in reached:
@@ -277,12 +312,12 @@ def _would_apply(finder: Finder, candidate: Candidate, config: str) -> bool:
     new = [config] if deployer.kind == "flux" else [config, lock]
     paths = itertools.filterfalse(finder.ignore_rules(deployer), (*finder.checkout.files(directory), *new))
     applied = list_resources(finder.checkout, deployer, directory, paths)
-    return any(posixpath.join(directory, it) in new for it in applied)
+    return any(posixpath.join(directory, name) in new for name in applied)
 
 
 def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
     """Raise `RenderError` if conflicting entry points cannot get separate projects in this directory."""
-    pairs = [it for it in itertools.combinations(_merge_nested(entrypoints), 2) if _conflict(*it)]
+    pairs = [pair for pair in itertools.combinations(_merge_nested(entrypoints), 2) if _conflict(*pair)]
     for one, other in pairs:
         if one.path == other.path and one.label != other.label:
             raise RenderError(
@@ -291,7 +326,7 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
             )
     # New projects would be inside the directory that is deployed, and so be deployed with it.
     if pairs and any(map(_is_outside, entrypoints)):
-        labels = ", ".join(dict.fromkeys(f"`{it.label}`" for pair in pairs for it in pair))
+        labels = ", ".join(dict.fromkeys(f"`{entry.label}`" for pair in pairs for entry in pair))
         raise RenderError(
             printable(f"several entry points deploy this directory with different results: {labels}"),
             "run `kagent-render init` at the top of the repository to create one project per environment",
@@ -300,9 +335,9 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
 
 def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
     """Yield the kagent objects of each failed build, read directly from their source files."""
-    failed = (it for it in sources.entrypoints if not it.documents)
-    paths = {path for it in failed for path in it.inputs.difference(it.patches)}
-    for path in sorted(paths - {it.path for it in sources.documents}):
+    failed = (entry for entry in sources.entrypoints if not entry.documents)
+    paths = {path for entry in failed for path in entry.inputs.difference(entry.patches)}
+    for path in sorted(paths - {document.path for document in sources.documents}):
         yield from filter(is_primary, root.checkout.documents(root.checkout.to_repository(path)))
 
 
@@ -321,9 +356,10 @@ def propose_config(
         spec["output"] = output
     # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
     is_partial = entrypoints in survey.environments.values() and len(survey.environments) > 1
-    if is_partial or any(it.kind == "helm" or _is_outside(it) for it in entrypoints):
+    if is_partial or any(entry.kind == "helm" or _is_outside(entry) for entry in entrypoints):
         paths = dict.fromkeys(
-            (it.kind, posixpath.relpath(it.path, directory) if directory else it.path) for it in entrypoints
+            (entry.kind, posixpath.relpath(entry.path, directory) if directory else entry.path)
+            for entry in entrypoints
         )
         spec["entrypoints"] = [{kind: {"chart": path} if kind == "helm" else path} for kind, path in paths]
     text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
@@ -340,31 +376,33 @@ def propose_config(
 
 def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:
     """Return the required settings that the manifests do not supply, with made-up values."""
-    harnesses = [it.value.get("spec") for it in survey.objects if it.ref.kind == "Harness"]
+    harnesses = [document.value.get("spec") for document in survey.objects if document.ref.kind == "Harness"]
     harnesses += [{"kagent": {}}] if survey.needs_migration and target != V0_TARGET else []
     substrate = {}
-    if not all(get_field(it, "substrate") for it in harnesses):
+    if not all(get_field(harness, "substrate") for harness in harnesses):
         substrate = dict(SUBSTRATE_PLACEHOLDERS)
     if target == "ate.dev/v1alpha1":
         substrate["pauseImage"] = f"registry.k8s.io/pause@sha256:{_ZEROS}"
     # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.
-    missing = {str(get_field(it.value, "spec", "harnessRef", "name")) for it in survey.agents}
-    missing -= {it.ref.name for it in survey.objects if it.ref.kind == "Harness"}
+    missing = {str(get_field(agent.value, "spec", "harnessRef", "name")) for agent in survey.agents}
+    missing -= {document.ref.name for document in survey.objects if document.ref.kind == "Harness"}
     harnesses += [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
     images = {
         variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
         for variant in _VARIANTS
-        for it in harnesses
+        for harness in harnesses
         if target not in LOCK_ONLY_TARGETS
-        and get_field(it, variant) is not None
-        and not get_field(it, "workload", "image")
+        and get_field(harness, variant) is not None
+        and not get_field(harness, "workload", "image")
     }
     return {"substrate": substrate, "images": images}
 
 
 def _outermost_chart(root: Root, chart: str) -> str:
     """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
-    parents = [it for it in parent_paths(chart) if root.reader.exists(posixpath.join(it, CHART_FILE))]
+    parents = [
+        parent for parent in parent_paths(chart) if root.reader.exists(posixpath.join(parent, CHART_FILE))
+    ]
     return (parents[-1] or ".") if parents else chart
 
 
@@ -381,22 +419,30 @@ def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
     """
     families: list[list[EntryPoint]] = []
     for entry in entrypoints:
-        if families and any(entry.path in it.inputs for it in families[-1]):
+        if families and any(entry.path in outer.inputs for outer in families[-1]):
             families[-1].append(entry)
         else:
             families.append([entry])
     for family in families:
         if any(itertools.starmap(_conflict, itertools.combinations(family, 2))):
-            yield from (it for it in family if any(map(is_primary, it.documents)))
+            yield from (entry for entry in family if any(map(is_primary, entry.documents)))
         else:
-            yield replace(family[0], documents=tuple(it for entry in family for it in entry.documents))
+            yield replace(
+                family[0], documents=tuple(document for entry in family for document in entry.documents)
+            )
 
 
 def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
     """Return whether two entry points have different definitions of an object that agents may use."""
     used = find_config_map_names((*one.documents, *other.documents))
-    values = {it.ref: it.value for it in one.documents if is_primary(it) or it.ref.name in used}
-    return one is not other and any(values.get(it.ref, it.value) != it.value for it in other.documents)
+    values = {
+        document.ref: document.value
+        for document in one.documents
+        if is_primary(document) or document.ref.name in used
+    }
+    return one is not other and any(
+        values.get(document.ref, document.value) != document.value for document in other.documents
+    )
 
 
 def _words(entry: EntryPoint) -> list[str]:

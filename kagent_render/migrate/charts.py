@@ -23,7 +23,7 @@ def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
     """Return whether a Helm template defines only kinds in `objects`, and includes no other template."""
     kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
     includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
-    return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
+    return kinds == {source.ref.kind for source in objects} and "Secret" not in kinds and not includes_more
 
 
 def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Path, list[str]]:
@@ -44,8 +44,8 @@ def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Pa
     disabled = {}
     for path in templates:
         text = workspace.original(path)
-        offsets = (it.start() for it in _OBJECT_FIELD.finditer(text))
-        missing = (_describe(text, it) for it in offsets if f"{_MARKER}{it}-" not in output[path])
+        offsets = (match.start() for match in _OBJECT_FIELD.finditer(text))
+        missing = (_describe(text, offset) for offset in offsets if f"{_MARKER}{offset}-" not in output[path])
         disabled[path] = list(dict.fromkeys(missing))
     return disabled
 
@@ -71,7 +71,7 @@ def check_leftover_agents(
     """
     checkout = root.checkout
     skipped = {path.resolve() for path in reported}
-    has_dependencies = any(it.ref.kind != "Agent" for it in converted)
+    has_dependencies = any(source.ref.kind != "Agent" for source in converted)
     effect = ", which cannot use the models and MCP servers converted to 1.0" if has_dependencies else ""
     for path in checkout.files(""):
         name = checkout.to_project(path)

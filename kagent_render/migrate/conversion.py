@@ -83,26 +83,37 @@ class Conversion:
         self._pinners = pinners
         self._shared: defaultdict[str, dict[str, dict[object, Any]]] = defaultdict(dict)
         self._owners: dict[tuple[str, str | None, str], SourceObject] = {}
-        candidates = [it for it in catalog.objects if it not in skipped]
-        agents = [it for it in candidates if it.is_old("Agent")]
+        candidates = [source for source in catalog.objects if source not in skipped]
+        agents = [source for source in candidates if source.is_old("Agent")]
         self._agents = set(agents)
         # An Agent that another Agent calls gets a separate AgentTemplate. This applies even if the caller is
         # skipped, so that the template exists when the caller is migrated later.
         self._children = {
-            used for it in catalog.objects if it.is_old("Agent") for used in self._find_used(it)
+            used for source in catalog.objects if source.is_old("Agent") for used in self._find_used(source)
         }
-        unconverted = [it for it in catalog.objects if it.ref.group == OLD_GROUP and it not in self._agents]
-        needed = {used for it in unconverted for used in self._find_used(it) if not is_external(used.written)}
+        unconverted = [
+            source
+            for source in catalog.objects
+            if source.ref.group == OLD_GROUP and source not in self._agents
+        ]
+        needed = {
+            used
+            for source in unconverted
+            for used in self._find_used(source)
+            if not is_external(used.written)
+        }
         for source in candidates:
             if source.is_old(*_DEPENDENCIES) and source not in needed:
                 self._convert_dependency(source)
         for source in sorted(agents, key=self._rank):
-            self.findings[source] += [(build, it) for build in source.builds for it in self._check(build)]
+            self.findings[source] += [
+                (build, problem) for build in source.builds for problem in self._check(build)
+            ]
             try:
-                if not any(it.is_error for _, it in self.findings[source]):
+                if not any(problem.is_error for _, problem in self.findings[source]):
                     self.converted[source] = self._convert_agent(source)
             except BlockedError as error:
-                self.findings[source] += [(source.builds[0], it) for it in error.diagnostics]
+                self.findings[source] += [(source.builds[0], problem) for problem in error.diagnostics]
 
     def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
         """Return the sort key that decides in which order Agents are converted.
@@ -118,19 +129,24 @@ class Conversion:
 
         A copy is an Agent with the same name in another file, as in a repository with one file per cluster.
         """
-        found = (self._catalog.find(it, "Agent", it.document.ref.name or "") for it in agent.builds)
+        found = (self._catalog.find(build, "Agent", build.document.ref.name or "") for build in agent.builds)
         return {build.place for copies in found for copy, _ in copies for build in copy.builds}
 
     def _find_used(self, source: SourceObject) -> Iterator[SourceObject]:
         for build in source.builds:
-            for it in _list_references(build.document):
-                yield from (used for used, _ in self._catalog.find(build, it.kind, it.name, it.namespace))
+            for reference in _list_references(build.document):
+                yield from (
+                    used
+                    for used, _ in self._catalog.find(
+                        build, reference.kind, reference.name, reference.namespace
+                    )
+                )
 
     def _convert_dependency(self, source: SourceObject) -> None:
         namespaces = self._catalog.namespaces
         result = self.converted[source] = Converted(dependency_converter(source.written, namespaces))
         for build in source.builds:
-            self.findings[source] += [(build, it) for it in check_dependency(build.document)]
+            self.findings[source] += [(build, problem) for problem in check_dependency(build.document)]
             converter = dependency_converter(build.document, namespaces)
             result.converter.urls = converter.urls | result.converter.urls
             result.expected.append(
@@ -142,16 +158,24 @@ class Conversion:
         agent = build.document
         found = check_agent(agent, build.unit.config.target)
         yield from found
-        if any(it.is_error for it in found):
+        if any(problem.is_error for problem in found):
             return
-        for it in (Reference(("metadata", "name"), "Agent", agent.ref.name or ""), *_list_references(agent)):
-            definitions = self._catalog.find(build, it.kind, it.name, it.namespace)
-            if it.kind not in NOT_FOUND:
+        for reference in (
+            Reference(("metadata", "name"), "Agent", agent.ref.name or ""),
+            *_list_references(agent),
+        ):
+            definitions = self._catalog.find(build, reference.kind, reference.name, reference.namespace)
+            if reference.kind not in NOT_FOUND:
                 hint = "use `RemoteMCPServer`, `MCPServer` or `Service`"
-                yield blocked(agent, it.field, f"`{it.kind}` is not a kind of MCP server", hint)
-            elif self._find(build, it) is None:
+                yield blocked(agent, reference.field, f"`{reference.kind}` is not a kind of MCP server", hint)
+            elif self._find(build, reference) is None:
                 yield report_missing(
-                    agent, NOT_FOUND[it.kind], it.field, it.kind, it.name, namespace=it.namespace
+                    agent,
+                    NOT_FOUND[reference.kind],
+                    reference.field,
+                    reference.kind,
+                    reference.name,
+                    namespace=reference.namespace,
                 )
             elif any(other.value != definitions[0][1].value for _, other in definitions):
                 places = " and ".join(f"`{other.entrypoint or other.path}`" for _, other in definitions)
@@ -159,12 +183,17 @@ class Conversion:
                     "keep one definition and exclude the other files in `spec.sources`, "
                     "or give each its own directory and `kagent-render.yaml`"
                 )
-                message = f"{it.kind} `{it.name}` is defined differently in {places}"
-                yield agent.diagnostic(Reason.DUPLICATE_OBJECT, it.field, message, hint=hint)
+                message = f"{reference.kind} `{reference.name}` is defined differently in {places}"
+                yield agent.diagnostic(Reason.DUPLICATE_OBJECT, reference.field, message, hint=hint)
             elif definitions and (
-                problem := self._check_target(*definitions[0], is_self=it.field[0] != "spec")
+                problem := self._check_target(*definitions[0], is_self=reference.field[0] != "spec")
             ):
-                yield blocked(agent, it.field, f"it uses {it.kind} `{it.name}`, {problem[0]}", problem[1])
+                yield blocked(
+                    agent,
+                    reference.field,
+                    f"it uses {reference.kind} `{reference.name}`, {problem[0]}",
+                    problem[1],
+                )
 
     def _check_target(self, source: SourceObject, used: Document, *, is_self: bool) -> tuple[str, str] | None:
         """Return a problem and a hint if the Agent `source` cannot refer to `used` in 1.0, or else None."""
@@ -180,12 +209,20 @@ class Conversion:
             return "which cannot be migrated", "fix that Agent first"
         return None
 
-    def _find(self, build: Build, it: Reference) -> Document | None:
-        if it.kind == "Service":
+    def _find(self, build: Build, reference: Reference) -> Document | None:
+        if reference.kind == "Service":
             # kmcp creates a Service with the name of each MCPServer.
-            service = self._catalog.find_service(build, it.name, it.namespace or build.document.ref.namespace)
-            return service or self._find(build, replace(it, kind="MCPServer"))
-        return next((found for _, found in self._catalog.find(build, it.kind, it.name, it.namespace)), None)
+            service = self._catalog.find_service(
+                build, reference.name, reference.namespace or build.document.ref.namespace
+            )
+            return service or self._find(build, replace(reference, kind="MCPServer"))
+        return next(
+            (
+                found
+                for _, found in self._catalog.find(build, reference.kind, reference.name, reference.namespace)
+            ),
+            None,
+        )
 
     def _convert_agent(self, source: SourceObject) -> Converted:
         converter = AgentConverter("AgentTemplate" if source in self._children else "Agent")
@@ -194,7 +231,7 @@ class Conversion:
         for build in source.builds:
             self._read_tools(build, converter)
             if source in self._children:
-                self.findings[source] += [(build, it) for it in check_child(build.document)]
+                self.findings[source] += [(build, problem) for problem in check_child(build.document)]
             for key, spec in self._list_needs(source, build):
                 needs[key][build] = spec
         for (kind, replaces, preferred), specs in needs.items():
@@ -211,17 +248,20 @@ class Conversion:
             )
 
         specs = {
-            it: harness_spec(
-                it.document, it.unit.config, self._pinners[it.unit.root.directory], for_build(it).model_name
+            build: harness_spec(
+                build.document,
+                build.unit.config,
+                self._pinners[build.unit.root.directory],
+                for_build(build).model_name,
             )
-            for it in source.builds
+            for build in source.builds
         }
-        is_plain = any(it.get("kagent") == {} and "env" not in it for it in specs.values())
+        is_plain = any(spec.get("kagent") == {} and "env" not in spec for spec in specs.values())
         names = ["kagent"] if is_plain else [f"{name}-runtime"]
         converter.names["Harness", ""] = self._generate(source, result, "Harness", names, specs)
         for build in source.builds:
             result.expected += [
-                Expectation(build, name, it) for it in for_build(build).convert(build.document.value)
+                Expectation(build, name, value) for value in for_build(build).convert(build.document.value)
             ]
         base = _least_patched(source, source.builds)
         result.converter = replace(
@@ -248,30 +288,34 @@ class Conversion:
         """
         agent = build.document
         if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
-            destinations = [{"origin": f"https://{it}"} for it in dict.fromkeys(map(str.lower, domains))]
+            destinations = [
+                {"origin": f"https://{domain}"} for domain in dict.fromkeys(map(str.lower, domains))
+            ]
             yield ("EgressPolicy", "", source.ref.name or ""), {"destinations": destinations}
-        for it in _list_references(agent):
-            used = self._find(build, it)
-            if used is None or it.kind in ("Agent", "ConfigMap"):
+        for reference in _list_references(agent):
+            used = self._find(build, reference)
+            if used is None or reference.kind in ("Agent", "ConfigMap"):
                 continue
-            tool = get_field(agent.value, *it.field[:4])
+            tool = get_field(agent.value, *reference.field[:4])
             headers = get_list(tool, "headersFrom")
-            host = f"{it.name}.{it.namespace or agent.ref.namespace}{SERVICE_SUFFIX}"
-            if it.kind in _DEPENDENCIES:
-                owner = self._catalog.find(build, it.kind, it.name, it.namespace)[0][0]
+            host = f"{reference.name}.{reference.namespace or agent.ref.namespace}{SERVICE_SUFFIX}"
+            if reference.kind in _DEPENDENCIES:
+                owner = self._catalog.find(build, reference.kind, reference.name, reference.namespace)[0][0]
                 is_new = owner in self.converted or used.ref.group == NEW_GROUP
                 if is_new and not headers and used.ref.namespace == agent.ref.namespace:
                     continue
-                spec = self._copy_spec(source, build, it, used)
+                spec = self._copy_spec(source, build, reference, used)
             elif (spec := service_server_spec(used, host)) is None:
                 hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
-                raise BlockedError(blocked(agent, it.field, f"Service `{it.name}` has no MCP port", hint))
+                raise BlockedError(
+                    blocked(agent, reference.field, f"Service `{reference.name}` has no MCP port", hint)
+                )
             if headers:
                 spec["headersFrom"] = merge_headers(spec, tool)
-            if it.kind == "ModelConfig":
-                yield (it.kind, it.name, f"{it.name}-v1"), spec
+            if reference.kind == "ModelConfig":
+                yield (reference.kind, reference.name, f"{reference.name}-v1"), spec
             else:
-                yield ("RemoteMCPServer", server_key(tool), it.name), spec
+                yield ("RemoteMCPServer", server_key(tool), reference.name), spec
 
     def _copy_spec(self, source: SourceObject, build: Build, reference: Reference, used: Document) -> Any:
         """Return the spec for an Agent's own copy of a model or server, and record any dropped settings."""
@@ -285,7 +329,7 @@ class Conversion:
             )
             hint = "copy the MCP server's Secrets and ConfigMaps into the Agent's namespace"
             losses.append(lossy(build.document, reference.field, message, hint))
-        self.findings[source] += [(build, it) for it in losses]
+        self.findings[source] += [(build, loss) for loss in losses]
         return spec
 
     def _generate(
@@ -298,12 +342,18 @@ class Conversion:
         the same specs and is deployed everywhere that this Agent is.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
-        copies = self._list_places(source) - {it.place for it in source.builds}
+        copies = self._list_places(source) - {build.place for build in source.builds}
         for name, provided in self._shared[kind].items():
-            if copies <= provided.keys() and all(provided.get(it) == spec for it, spec in wanted.items()):
+            if copies <= provided.keys() and all(
+                provided.get(place) == spec for place, spec in wanted.items()
+            ):
                 return name
         numbered = (f"{names[-1]}-{number}" for number in itertools.count(2))
-        name = next(it for it in itertools.chain(names, numbered) if self._claim(source, kind, it))
+        name = next(
+            candidate
+            for candidate in itertools.chain(names, numbered)
+            if self._claim(source, kind, candidate)
+        )
         self._shared[kind].setdefault(name, {}).update(wanted)
 
         def manifest(name: str, namespace: str | None, spec: Any) -> dict[str, Any]:
@@ -320,7 +370,7 @@ class Conversion:
 
     def _claim(self, source: SourceObject, kind: str, name: str) -> bool:
         """Reserve a name for an object generated for the Agent `source`. Return False if it is taken."""
-        namespaces = {source.ref.namespace, *(it.document.ref.namespace for it in source.builds)}
+        namespaces = {source.ref.namespace, *(build.document.ref.namespace for build in source.builds)}
         keys = [(kind, namespace, name) for namespace in namespaces]
         # Copies of one Agent, such as one per cluster, get the same names and so remain identical.
         owners = [self._owners[key] for key in keys if key in self._owners]
@@ -335,10 +385,14 @@ class Conversion:
 def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
     """Return the build in which overlays change the object least. That version is written to the base."""
     written = set(walk_fields(source.written.value))
-    return min(builds, key=lambda it: len(written.symmetric_difference(walk_fields(it.document.value))))
+    return min(builds, key=lambda build: len(written.symmetric_difference(walk_fields(build.document.value))))
 
 
 def _list_references(agent: Document) -> Iterator[Reference]:
     """Yield an Agent's references to other objects, except for calls to agents in other namespaces."""
     local = (None, agent.ref.namespace)
-    return (it for it in list_references(agent) if "agent" not in it.field or it.namespace in local)
+    return (
+        reference
+        for reference in list_references(agent)
+        if "agent" not in reference.field or reference.namespace in local
+    )

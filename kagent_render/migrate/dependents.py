@@ -51,13 +51,15 @@ def check_installation(root: Root) -> Diagnostic:
         "Flux would delete the running agents",
         source=root.config.document.position(("spec", "target")) if root.config else None,
     )
-    for document in (it for path in _list_manifests(checkout) for it in _read_if(checkout, path, b"kagent")):
+    for document in (
+        document for path in _list_manifests(checkout) for document in _read_if(checkout, path, b"kagent")
+    ):
         for field, name in walk_fields(document.value):
             # A HelmRelease, OCIRepository, Application, chart dependency or entry of `helmCharts`
             if field[-1] in ("chart", "name", "url", "repoURL") and name.rpartition("/")[2] == "kagent":
                 source = get_field(document.value, *field[:-1])
                 keys = (("version",), ("targetRevision",), ("ref", "tag"), ("ref", "semver"))
-                for version in (str(get_field(source, *it)) for it in keys):
+                for version in (str(get_field(source, *field)) for field in keys):
                     if re.fullmatch(r"[v^~=> ]*0\.[\w.*<>= -]+", version):
                         message = f"{warning.message}, and this repository installs kagent {version}"
                         return replace(warning, message=message, source=document.position(field))
@@ -65,7 +67,9 @@ def check_installation(root: Root) -> Diagnostic:
 
 
 def _list_manifests(checkout: Checkout) -> list[str]:
-    return [it for it in checkout.files("") if it.endswith(MANIFEST_SUFFIXES) and not it.endswith(LOCK)]
+    return [
+        path for path in checkout.files("") if path.endswith(MANIFEST_SUFFIXES) and not path.endswith(LOCK)
+    ]
 
 
 def _read_if(checkout: Checkout, path: str, word: bytes) -> Sequence[Document]:
@@ -78,8 +82,13 @@ def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> 
     Examples are admission policies, RBAC rules and NetworkPolicies. The search is textual, so that it also
     covers Helm templates and the expressions in policies.
     """
-    agents = (build.document.ref.name for it in converted if it.ref.kind == "Agent" for build in it.builds)
-    name = rf"""["']?({"|".join(re.escape(it or "") for it in agents)})(?![\w.-])"""
+    agents = (
+        build.document.ref.name
+        for source in converted
+        if source.ref.kind == "Agent"
+        for build in source.builds
+    )
+    name = rf"""["']?({"|".join(re.escape(agent or "") for agent in agents)})(?![\w.-])"""
     pod = rf"\bkagent: {name}|- \{{?kind: ServiceAccount,?\s+name: {name}"
     patterns = {
         "the API of kagent 0.x": _OLD_API,
@@ -87,7 +96,7 @@ def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> 
     }
     for path in _list_manifests(checkout):
         text = checkout.peek(path).decode(errors="replace")
-        text = re.sub(r"(?m)^\s*?#.*", lambda it: "\n" * it[0].count("\n"), text)
+        text = re.sub(r"(?m)^\s*?#.*", lambda match: "\n" * match[0].count("\n"), text)
         for document in re.finditer(r"(?ms)^(?!---).*?(?=^---|\Z)", text):
             if "api.kagent.dev" in document[0] or _OWN_OBJECT.search(document[0]):
                 continue
@@ -106,14 +115,14 @@ def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> 
 
 def check_health_checks(checkout: Checkout, converted: Collection[SourceObject]) -> Iterator[Diagnostic]:
     """Warn about Flux health checks that may wait for the 0.x version of a converted object."""
-    refs = {build.document.ref for it in converted for build in it.builds}
+    refs = {build.document.ref for source in converted for build in source.builds}
     for document in Finder(checkout, {}, lambda _: False).search("healthCheck"):
         for key in ("healthChecks", "healthCheckExprs"):
             for index, check in enumerate(get_list(document.value, "spec", key)):
-                kind, name, namespace = (get_field(check, it) for it in ("kind", "name", "namespace"))
+                kind, name, namespace = (get_field(check, key) for key in ("kind", "name", "namespace"))
                 if get_field(check, "apiVersion") == OLD_VERSION and any(
-                    kind == it.kind and _may_equal(name, it.name) and _may_equal(namespace, it.namespace)
-                    for it in refs
+                    kind == ref.kind and _may_equal(name, ref.name) and _may_equal(namespace, ref.namespace)
+                    for ref in refs
                 ):
                     yield document.diagnostic(
                         Reason.MIGRATION_INCOMPLETE,
@@ -146,8 +155,17 @@ class UnbuiltUsers:
     def check(self) -> Iterator[Diagnostic]:
         """Report each unmigrated build that uses an edited file. Excluded builds get only a warning."""
         finder = self._finder
-        found = (it for path in finder.manifests if path not in self._built for it in finder.candidates(path))
-        users = [it for it in found if self._is_local(it) and finder.reach(it) & self._edited]
+        found = (
+            candidate
+            for path in finder.manifests
+            if path not in self._built
+            for candidate in finder.candidates(path)
+        )
+        users = [
+            candidate
+            for candidate in found
+            if self._is_local(candidate) and finder.reach(candidate) & self._edited
+        ]
         for user in users:
             own = user.plan.inputs - self._find_included(user, users)
             if own & self._edited or self._changes_objects(user, own):
@@ -181,20 +199,23 @@ class UnbuiltUsers:
     def _changes_objects(self, user: Candidate, own: set[str]) -> bool:
         """Return whether the build `user` renames, patches or adds 0.x objects through the files in `own`."""
         plan, read = user.plan, self._checkout.documents
-        if any(it.ref.api_version == OLD_VERSION for path in own - self._built for it in read(path)):
+        if any(
+            document.ref.api_version == OLD_VERSION for path in own - self._built for document in read(path)
+        ):
             return True
         top: list[Any] = [user.deployer.edits] if user.deployer else []
-        top += [it.value for it in read(plan.path) if plan.path in own]
-        settings = [*top, *(it.value for path in own - plan.resources for it in read(path))]
+        top += [document.value for document in read(plan.path) if plan.path in own]
+        settings = [*top, *(document.value for path in own - plan.resources for document in read(path))]
         # The text of a patch also shows changes that are passed on to another deployer.
-        if any(OLD_VERSION in it or "/spec/declarative" in it for it in walk_strings(settings)):
+        if any(OLD_VERSION in text or "/spec/declarative" in text for text in walk_strings(settings)):
             return True
         files = plan.inputs & self._edited
         fields = (field[:-1] for field, _ in walk_fields(settings))
-        selectors = [get_field(settings, *it) for it in fields if it[-1] in ("target", "select")]
-        is_renamed = any(it.get("namePrefix") or it.get("nameSuffix") for it in top)
+        selectors = [get_field(settings, *field) for field in fields if field[-1] in ("target", "select")]
+        is_renamed = any(options.get("namePrefix") or options.get("nameSuffix") for options in top)
         return any(
-            is_renamed or any(may_select(it, source.written, [build.document]) for it in selectors)
+            is_renamed
+            or any(may_select(selector, source.written, [build.document]) for selector in selectors)
             for source in self._catalog.objects
             if source.ref.api_version == OLD_VERSION and self._locate(source.file) in files
             for build in source.builds
@@ -203,9 +224,9 @@ class UnbuiltUsers:
     def _report(self, user: Candidate) -> Diagnostic:
         path = self._root.directory / self._checkout.to_project(user.path)
         is_excluded = any(
-            compile_filter(it.config.sources).excludes(name)
-            for it in self._catalog.units
-            if not (name := os.path.relpath(path, it.root.directory)).startswith("../")
+            compile_filter(unit.config.sources).excludes(name)
+            for unit in self._catalog.units
+            if not (name := os.path.relpath(path, unit.root.directory)).startswith("../")
         )
         directory = posixpath.dirname(user.path) or "."
         label = f"{user.path} ({user.deployer.document.ref.name})" if user.deployer else directory

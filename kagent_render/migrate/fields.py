@@ -96,7 +96,9 @@ class Converter:
         new = {key: value for key, value in old.items() if key != "status"}
         new |= {"apiVersion": NEW_VERSION, "kind": self.kind}
         if any(get_field(old, "metadata", key) for key in _CLUSTER_METADATA):
-            new["metadata"] = {key: it for key, it in old["metadata"].items() if key not in _CLUSTER_METADATA}
+            new["metadata"] = {
+                key: value for key, value in old["metadata"].items() if key not in _CLUSTER_METADATA
+            }
         if "spec" in old:
             new["spec"] = self.convert_value(("spec",), old["spec"])
         if get_field(new, "spec", "tokenPassthrough") is False:  # 1.0 rejects it beside `apiKeySecret`
@@ -156,7 +158,9 @@ class AgentConverter(Converter):
         if isinstance(value, list) and path[-1] == "tools":
             # Extra bindings go last, so that the indexes in JSON patches stay valid.
             bindings = [list(self.convert_tool(tool)) for tool in value]
-            return [it for each in bindings for it in each[:1]] + [it for each in bindings for it in each[1:]]
+            return [binding for each in bindings for binding in each[:1]] + [
+                binding for each in bindings for binding in each[1:]
+            ]
         if isinstance(value, list) and path[-1] == "dataSources":
             return [self.convert_value((*path, index), item) for index, item in enumerate(value)]
         if not isinstance(value, Mapping):
@@ -210,9 +214,9 @@ class AgentConverter(Converter):
         approvals = get_list(tool, "mcpServer", "requireApproval")
         if not selected:
             yield bind([], requireApproval=True) if approvals else bind([])
-        if unguarded := [it for it in selected if it not in approvals]:
+        if unguarded := [name for name in selected if name not in approvals]:
             yield bind(unguarded)
-        if guarded := [it for it in selected if it in approvals]:
+        if guarded := [name for name in selected if name in approvals]:
             yield bind(guarded, requireApproval=True)
 
 
@@ -238,8 +242,8 @@ def _convert_prompt(prompt: str) -> str:
     new: Any = type(prompt)(_TEMPLATE_ACTION.sub(_rename_variables, prompt))
     if folds := getattr(prompt, "fold_pos", None):
         # ruamel.yaml records which spaces were line breaks. Renaming moves spaces, but adds none.
-        spaces = [it.start() for it in re.finditer(r" |\Z", new)]
-        new.fold_pos = [spaces[prompt.count(" ", 0, it)] for it in folds]
+        spaces = [match.start() for match in re.finditer(r" |\Z", new)]
+        new.fold_pos = [spaces[prompt.count(" ", 0, fold)] for fold in folds]
     return cast("str", new)
 
 

@@ -94,9 +94,11 @@ def _format_json(text: str, original: str) -> str:
 
     Several YAML documents are combined into one Kubernetes `List`.
     """
-    values = [it.value for it in read_yaml(text.encode(), strict=False) if it.value is not None]
+    values = [
+        document.value for document in read_yaml(text.encode(), strict=False) if document.value is not None
+    ]
     if len(values) > 1:
-        items = [item for it in values for item in get_field(it, "items") or [it]]
+        items = [item for value in values for item in get_field(value, "items") or [value]]
         values = [{"apiVersion": "v1", "kind": "List", "items": items}]
     layout = re.search(r"(\r?\n)([ \t]+)", original)
     newline, indent = layout.groups() if layout else ("\n", "  ")
@@ -113,7 +115,11 @@ def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Con
         convert = partial(_convert_document, by_name)
         unit = next(iter(objects)).builds[0].unit
         if unit.is_chart:
-            output = [format_document(it.value) for it in unit.documents if unit.resolve(it.path) == path]
+            output = [
+                format_document(document.value)
+                for document in unit.documents
+                if unit.resolve(document.path) == path
+            ]
             text = rewrite_documents("---\n".join(output), convert)
             workspace.write(path, text.replace("{{", '{{ "{{" }}'))
         else:
@@ -142,5 +148,5 @@ def _convert_document(objects: Mapping[tuple[str, ...], Converted], value: Any) 
         moved = parts[int(path[1])].move(path[2:])
         return None if moved is None else (*path[:2], *moved)
 
-    first = {**value, "apiVersion": "v1", "kind": "List", "items": [it.documents[0] for it in parts]}
-    return Replacement([first, *(extra for it in parts for extra in it.documents[1:])], move)
+    first = {**value, "apiVersion": "v1", "kind": "List", "items": [part.documents[0] for part in parts]}
+    return Replacement([first, *(extra for part in parts for extra in part.documents[1:])], move)

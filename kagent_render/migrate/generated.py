@@ -59,7 +59,7 @@ class Pinner:
         image: str = get_field(agent.value, *field)
         if "@" in image:
             return image
-        return f"{image}@{self._look_up(agent, field, lambda it: it.image_digest(image))}"
+        return f"{image}@{self._look_up(agent, field, lambda resolver: resolver.image_digest(image))}"
 
     def skills(self, agent: Document) -> Iterator[dict[str, Any]]:
         """Yield an Agent's skills as entries for a 1.0 template."""
@@ -78,7 +78,9 @@ class Pinner:
         )
         git = CommentedMap(url=url, commit=add_styles(ref))
         if not re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", ref):
-            git["commit"] = add_styles(self._look_up(agent, field, lambda it: it.git_commit(url, ref)))
+            git["commit"] = add_styles(
+                self._look_up(agent, field, lambda resolver: resolver.git_commit(url, ref))
+            )
             git.yaml_add_eol_comment(ref, "commit")
         return {"git": git, **({"path": path} if path else {})}
 
@@ -87,7 +89,7 @@ class Pinner:
         region = skill.get("region") or self._config.s3.region or DEFAULT_S3_REGION
         endpoint = self._config.s3.endpoint or f"https://s3.{region}.amazonaws.com"
         version = self._look_up(
-            agent, field, lambda it: it.s3_version(S3Source(bucket, key, "", endpoint, region))
+            agent, field, lambda resolver: resolver.s3_version(S3Source(bucket, key, "", endpoint, region))
         )
         s3 = {"endpoint": endpoint, "region": region, "bucket": bucket, "key": key, "versionId": version}
         return {"bucket": {"s3": add_styles(s3)}}
@@ -129,7 +131,9 @@ def harness_spec(
             options["compaction"] = {"compactionInterval": 5, "overlapSize": 2, **compaction}  # 0.x defaults
         spec = {"kagent": _convert_model_references(options, model_name)}
     if variables := list(filter(is_portable_variable, get_list(pod, "env"))):
-        spec["env"] = [{"name": it.get("name"), "value": it.get("value") or ""} for it in variables]
+        spec["env"] = [
+            {"name": variable.get("name"), "value": variable.get("value") or ""} for variable in variables
+        ]
     spec["substrate"] = {
         "workerPoolRef": {"name": config.substrate.worker_pool},
         "snapshotPolicy": {"location": config.substrate.snapshot_location},

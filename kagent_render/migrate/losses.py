@@ -57,7 +57,7 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
 def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
     """Report the problems that block an Agent's migration, such as type errors, and any settings it loses."""
     found = list(_check_fields(agent))
-    if any(it.is_error for it in found):
+    if any(problem.is_error for problem in found):
         return found
     found += [*_check_identity(agent), *_check_type(agent), *_check_tools(agent), *_check_pod(agent)]
     return [*found, *_check_runtime(agent, target)]

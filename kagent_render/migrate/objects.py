@@ -57,7 +57,11 @@ class Unit:
     @cached_property
     def inputs(self) -> frozenset[Path]:
         """The files that the objects are built from."""
-        paths = [*self.entry.inputs, self.entry.path] if self.entry else [it.path for it in self.documents]
+        paths = (
+            [*self.entry.inputs, self.entry.path]
+            if self.entry
+            else [document.path for document in self.documents]
+        )
         return frozenset(map(self.resolve, paths))
 
     @property
@@ -125,9 +129,9 @@ def read_units(root: Root) -> tuple[Sources, list[Unit]]:
     labels: Counter[str] = Counter()
     for entry in sources.entrypoints:
         labels[entry.label] += 1
-        documents = [with_default_namespace(it, config.namespace) for it in entry.documents]
+        documents = [with_default_namespace(document, config.namespace) for document in entry.documents]
         units.append(Unit((root.directory, entry.label, labels[entry.label]), root, config, entry, documents))
-    built = {it.path for unit in units for it in unit.documents}
+    built = {document.path for unit in units for document in unit.documents}
     plain: defaultdict[str, list[Document]] = defaultdict(list)
     for document in sources.documents:
         if document.path not in built:
@@ -154,7 +158,7 @@ class Catalog:
                     (found, document)
                 )
         self.objects = list(objects.values())
-        self.namespaces = {it.ref.namespace for unit in units for it in unit.documents}
+        self.namespaces = {document.ref.namespace for unit in units for document in unit.documents}
 
     def find(
         self, build: Build, kind: str, name: str, namespace: str | None = None
@@ -171,7 +175,7 @@ class Catalog:
         """Return a Kubernetes Service from its source file, without overlays applied."""
         root = build.unit.root
         if root.directory not in self._services:
-            entries = (it.entry for it in self.units if it.root is root and it.entry)
+            entries = (unit.entry for unit in self.units if unit.root is root and unit.entry)
             self._services[root.directory] = Services(root.reader, root.checkout, entries)
         return self._services[root.directory].find_service(name, namespace)
 
@@ -185,6 +189,10 @@ def _as_written(unit: Unit, document: Document) -> Document:
     checkout = unit.checkout
     written = checkout.documents(checkout.to_repository(document.path))
     return next(
-        (it for it in written if it.ref.name == source.ref.name and it.position(("kind",)) == position),
+        (
+            candidate
+            for candidate in written
+            if candidate.ref.name == source.ref.name and candidate.position(("kind",)) == position
+        ),
         document,
     )

@@ -50,9 +50,9 @@ def convert_patches(
                     reach[path] |= unit.inputs
     for path, files in sorted(reach.items()):
         objects = {
-            it: converted[it].converter if it in converted else None
-            for it in catalog.objects
-            if it.file in files and it.ref.group == OLD_GROUP
+            source: converted[source].converter if source in converted else None
+            for source in catalog.objects
+            if source.file in files and source.ref.group == OLD_GROUP
         }
         if any(objects.values()):
             workspace.rewrite(path, _Overlay(workspace, path, objects).convert)
@@ -77,7 +77,7 @@ def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str,
                 else value["spec"].get("source", {}).setdefault("kustomize", {})
             )
         existing = get_list(options, "patches")
-        options["patches"] = [*existing, *(add_styles(it) for it in patches if it not in existing)]
+        options["patches"] = [*existing, *(add_styles(patch) for patch in patches if patch not in existing)]
         return Replacement([value])
 
     for file in filter(workspace.exists, [path, *(path / name for name in KUSTOMIZATION_NAMES)]):
@@ -103,7 +103,7 @@ class _Overlay:
         if str(get_field(value, "apiVersion")).startswith(_DEPLOYER_GROUPS):
             spec = value.get("spec")
             sources = [get_field(spec, "source"), *get_list(spec, "sources")]
-            for options in (spec, *(get_field(it, "kustomize") for it in sources)):
+            for options in (spec, *(get_field(source, "kustomize") for source in sources)):
                 self._convert_options(options)
             for check in get_list(spec, "healthChecks"):
                 if (selected := self._select(check)) and all(selected.values()):
@@ -115,14 +115,17 @@ class _Overlay:
     def _convert_options(self, options: Any) -> None:
         for key in ("patches", "patchesJson6902"):
             old = get_list(options, key)
-            if (new := [it for entry in old for it in self._convert_entry(entry)]) != old:
+            if (new := [converted for entry in old for converted in self._convert_entry(entry)]) != old:
                 options[key] = new
         for index, text in enumerate(entries := get_list(options, "patchesStrategicMerge")):
             key = "patch" if "\n" in str(text) else "path"
             entries[index] = self._convert_entry({key: text})[0][key]
         replacements = get_list(options, "replacements")
         self._convert_field_paths(replacements)
-        for name in (*get_list(options, "configurations"), *(get_field(it, "path") for it in replacements)):
+        for name in (
+            *get_list(options, "configurations"),
+            *(get_field(replacement, "path") for replacement in replacements),
+        ):
             if file := self._find_file(name):
                 self._workspace.rewrite(file, self._convert_field_paths)
 
@@ -176,7 +179,10 @@ class _Overlay:
         if file:
             self._workspace.write(file, text)
             return entry
-        return {**{key: it for key, it in entry.items() if key != "path"}, "patch": LiteralScalarString(text)}
+        return {
+            **{key: value for key, value in entry.items() if key != "path"},
+            "patch": LiteralScalarString(text),
+        }
 
     def _convert_named_patch(self, patch: Any) -> Replacement | None:
         """Convert a strategic merge patch that has no `target`, and selects its object by kind and name."""
@@ -201,7 +207,9 @@ class _Overlay:
                     value.remove(item)
         elif targets := get_list(value, "targets"):
             self._convert_field_paths(value.get("source"))
-            if (new := [it for target in targets for it in self._convert_target(target)]) != targets:
+            if (
+                new := [converted for target in targets for converted in self._convert_target(target)]
+            ) != targets:
                 value["targets"] = new
         elif isinstance(value, dict):
             converter = next(filter(None, self._select(value).values()), None)
@@ -223,15 +231,17 @@ class _Overlay:
         first, old = converters[0], get_list(target, "fieldPaths") or ["metadata.name"]
         selector = {**selector, "group": OLD_GROUP}  # The converted target must not match 0.x objects again.
         new = {**target, "select": _convert_selector(selector, first.kind)}
-        if paths := [_convert_path(first, it, ".") for it in old if first.move(tuple(it.split(".")))]:
+        if paths := [_convert_path(first, path, ".") for path in old if first.move(tuple(path.split(".")))]:
             yield {**new, "fieldPaths": paths}
         if "metadata.namespace" in old and isinstance(first, AgentConverter):
             # An Agent's Harness and other generated objects must move to its namespace too.
-            names = (it.names for it in converters if isinstance(it, AgentConverter))
-            generated = sorted({(kind, name) for it in names for (kind, _), name in it.items()})
+            names = (converter.names for converter in converters if isinstance(converter, AgentConverter))
+            generated = sorted({(kind, name) for mapping in names for (kind, _), name in mapping.items()})
             others = [{"group": NEW_GROUP, "kind": kind, "name": name} for kind, name in generated]
             others += [_convert_selector(selector, "Agent")] if first.kind != "Agent" else []
-            yield from ({**target, "select": it, "fieldPaths": ["metadata.namespace"]} for it in others)
+            yield from (
+                {**target, "select": selector, "fieldPaths": ["metadata.namespace"]} for selector in others
+            )
 
     def _select(self, selector: Any, *, is_for_agents: bool = False) -> dict[SourceObject, Converter | None]:
         """Return the objects that a kustomize selector matches.
@@ -248,7 +258,7 @@ class _Overlay:
         return {
             source: converter
             for source, converter in self._objects.items()
-            if may_select(selector, source.written, [it.document for it in source.builds])
+            if may_select(selector, source.written, [build.document for build in source.builds])
         }
 
 
@@ -268,7 +278,11 @@ def _convert_patch(converter: Converter, kind: str, patch: Any) -> Replacement:
     """
     has_spec = kind == converter.kind
     if isinstance(patch, list):
-        kept = [it for it in patch if has_spec or not str(get_field(it, "path")).startswith("/spec")]
+        kept = [
+            operation
+            for operation in patch
+            if has_spec or not str(get_field(operation, "path")).startswith("/spec")
+        ]
         operations = [new for old in kept for new in _convert_operation(converter, old)]
         return Replacement([operations] if operations else [])
     new = {**_convert_merge_patch(converter, patch), "kind": kind}
@@ -294,7 +308,9 @@ def _convert_merge_patch(converter: Converter, patch: Any) -> dict[str, Any]:
 def _convert_operation(converter: Converter, operation: Any) -> Iterator[dict[str, Any]]:
     """Convert one JSON patch operation. Yield nothing if its field is dropped or moves to another object."""
     paths = {key: tuple(str(operation[key]).split("/")[1:]) for key in ("path", "from") if key in operation}
-    moved = {key: "/" + "/".join(map(str, it)) for key, path in paths.items() if (it := converter.move(path))}
+    moved = {
+        key: "/" + "/".join(map(str, field)) for key, path in paths.items() if (field := converter.move(path))
+    }
     if moved.keys() != paths.keys():
         return
     new = {**operation, **moved}

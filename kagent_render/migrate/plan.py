@@ -83,79 +83,91 @@ def plan_migration(
     """
     roots, units, findings = _open_projects(options)
     catalog = Catalog(units)
-    agents = [it for it in catalog.objects if is_foreign_agent(it.ref.group, it.ref.kind)]
-    for build in (it.builds[0] for it in agents if not it.is_old("Agent")):
-        findings += [Finding(build.unit.root, it) for it in decode_document(build.document).diagnostics]
-    if not any(it.is_old("Agent") for it in agents):
+    agents = [source for source in catalog.objects if is_foreign_agent(source.ref.group, source.ref.kind)]
+    for build in (agent.builds[0] for agent in agents if not agent.is_old("Agent")):
+        findings += [
+            Finding(build.unit.root, problem) for problem in decode_document(build.document).diagnostics
+        ]
+    if not any(agent.is_old("Agent") for agent in agents):
         for root in roots[:1]:
             findings += [
-                Finding(root, it) for it in check_leftover_agents(root, (), {it.file for it in agents})
+                Finding(root, problem)
+                for problem in check_leftover_agents(root, (), {agent.file for agent in agents})
             ]
         return Migration(findings)
-    settings = [it for root in roots for it in _check_settings(root, agents)]
+    settings = [problem for root in roots for problem in _check_settings(root, agents)]
     if settings:
         return Migration([*findings, *settings])
 
-    pinners = {it.root.directory: Pinner(it.config, offline=options.offline) for it in units}
+    pinners = {unit.root.directory: Pinner(unit.config, offline=options.offline) for unit in units}
     charts = list(_check_charts(roots, catalog, expand=expand_charts))
     findings += _errors(charts)
-    skipped = {it.source for it in _errors(charts) if it.source}
+    skipped = {error.source for error in _errors(charts) if error.source}
     # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
-    tolerated = {_fingerprint(it) for it in _compile(roots, options)} if keep_going else set()
+    tolerated = {_fingerprint(error) for error in _compile(roots, options)} if keep_going else set()
     while True:
         conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(roots[0])
         found = [
-            Finding(build.unit.root, it, source)
+            Finding(build.unit.root, problem, source)
             for source, own in conversion.findings.items()
-            for build, it in own
+            for build, problem in own
         ]
         if not _errors(found):
             found += _edit(workspace, roots, catalog, conversion)
         if not _errors(found):
             found += _validate(workspace, roots, conversion, options)
-        errors = [it for it in _errors(found) if it.source or _fingerprint(it) not in tolerated]
-        failed = {it.source for it in errors if it.source} - skipped
+        errors = [error for error in _errors(found) if error.source or _fingerprint(error) not in tolerated]
+        failed = {error.source for error in errors if error.source} - skipped
         if not (keep_going and failed):
             break
         skipped |= failed
-        findings += [it for it in errors if it.source]
-    findings += [*found, *(it for it in charts if it.source in conversion.converted)]
-    remaining = [it for it in agents if it not in conversion.converted]
+        findings += [error for error in errors if error.source]
+    findings += [*found, *(finding for finding in charts if finding.source in conversion.converted)]
+    remaining = [agent for agent in agents if agent not in conversion.converted]
     if errors or remaining == agents:
         return Migration(findings)
     findings += _check_placeholders(conversion)
     root, edited = roots[0], workspace.preview(roots[0])
     dependents = (
-        *UnbuiltUsers(root, catalog, [it.path for it in workspace.edits]).check(),
-        *check_leftover_agents(edited, conversion.converted, {it.file for it in remaining}),
+        *UnbuiltUsers(root, catalog, [edit.path for edit in workspace.edits]).check(),
+        *check_leftover_agents(edited, conversion.converted, {agent.file for agent in remaining}),
         *check_health_checks(edited.checkout, conversion.converted),
         *check_selectors(edited.checkout, conversion.converted),
         check_installation(root),
     )
-    findings += [Finding(root, it) for it in dependents]
+    findings += [Finding(root, problem) for problem in dependents]
     if _errors(findings) and not keep_going:
         return Migration(findings)
-    for directory in {build.unit.root.directory for it in conversion.converted for build in it.builds}:
+    for directory in {
+        build.unit.root.directory for source in conversion.converted for build in source.builds
+    }:
         workspace.rewrite(directory / CONFIG_FILE, _edit_config)
     return Migration(findings, workspace.edits, list(conversion.converted), remaining)
 
 
 def _errors(findings: Iterable[Finding]) -> list[Finding]:
-    return [it for it in findings if it.diagnostic.is_error]
+    return [finding for finding in findings if finding.diagnostic.is_error]
 
 
 def _fingerprint(finding: Finding) -> object:
-    it = finding.diagnostic
-    return finding.root.directory, it.reason, it.object, it.source and it.source.path
+    diagnostic = finding.diagnostic
+    return (
+        finding.root.directory,
+        diagnostic.reason,
+        diagnostic.object,
+        diagnostic.source and diagnostic.source.path,
+    )
 
 
 def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Finding]]:
     """Read the selected projects, and every other project that converting their files would affect."""
     selected = list(map(_switch_target, open_roots(options, nested=True)))
-    if invalid := [Finding(root, it) for root in selected if root.config is None for it in root.diagnostics]:
+    if invalid := [
+        Finding(root, problem) for root in selected if root.config is None for problem in root.diagnostics
+    ]:
         return [], [], invalid
     top = replace(options, path=selected[0].repository or options.path)
-    others = open_roots_at(top, set(list_nested_roots(top)) - {it.repo_path for it in selected})
+    others = open_roots_at(top, set(list_nested_roots(top)) - {root.repo_path for root in selected})
     pending = [(root, *read_units(root)) for root in selected]
     unrelated = [(root, *read_units(root)) for root in map(_switch_target, others) if root.config]
     roots: list[Root] = []
@@ -165,12 +177,17 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Fi
         root, sources, own = pending.pop(0)
         roots.append(root)
         units += own
-        findings += [Finding(root, it) for it in sources.diagnostics if it.severity is not Severity.INFO]
+        findings += [
+            Finding(root, problem) for problem in sources.diagnostics if problem.severity is not Severity.INFO
+        ]
         files = {
-            unit.resolve(it.path) for unit in own for it in unit.documents if it.ref.kind in _CONVERTED_KINDS
+            unit.resolve(document.path)
+            for unit in own
+            for document in unit.documents
+            if document.ref.kind in _CONVERTED_KINDS
         }
-        pending += [it for it in unrelated if any(unit.inputs & files for unit in it[2])]
-        unrelated = [it for it in unrelated if not any(unit.inputs & files for unit in it[2])]
+        pending += [project for project in unrelated if any(unit.inputs & files for unit in project[2])]
+        unrelated = [project for project in unrelated if not any(unit.inputs & files for unit in project[2])]
     return roots, units, findings
 
 
@@ -198,15 +215,15 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
     config = root.config
     own = [
         build.document
-        for it in agents
-        if it.is_old("Agent")
-        for build in it.builds
+        for agent in agents
+        if agent.is_old("Agent")
+        for build in agent.builds
         if build.unit.root is root
     ]
     if config is None or not own:
         return
     needs_image = config.target not in (None, "kagent/v1") and any(
-        get_field(it.value, "spec", "type") != "BYO" for it in own
+        get_field(agent.value, "spec", "type") != "BYO" for agent in own
     )
     present = {
         "target": config.target,
@@ -215,7 +232,7 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
         "images.kagent": not needs_image or config.images.get("kagent") or config.images.get("python"),
     }
     if missing := ", ".join(f"`spec.{name}`" for name, value in present.items() if not value):
-        names = ", ".join(sorted({f"`{it.ref.name}`" for it in own}))
+        names = ", ".join(sorted({f"`{agent.ref.name}`" for agent in own}))
         message = f"`kagent-render.yaml` lacks the settings needed to create a Harness for {names}"
         yield Finding(
             root, config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}")
@@ -227,11 +244,13 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
     files: defaultdict[Path, set[str]] = defaultdict(set)
     units = {}
     for source, result in conversion.converted.items():
-        for unit in (it.build.unit for it in result.expected if it.value["kind"] == "Harness"):
+        for unit in (
+            expected.build.unit for expected in result.expected if expected.value["kind"] == "Harness"
+        ):
             units[unit.root.directory] = unit
             files[unit.root.directory].add(os.path.relpath(source.file))
     for directory, unit in units.items():
-        substrate, names = unit.config.substrate, ", ".join(f"`{it}`" for it in sorted(files[directory]))
+        substrate, names = unit.config.substrate, ", ".join(f"`{name}`" for name in sorted(files[directory]))
         for key, value, target in (
             ("workerPool", substrate.worker_pool, "workerPoolRef.name"),
             ("snapshotLocation", substrate.snapshot_location, "snapshotPolicy.location"),
@@ -251,8 +270,14 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
 def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> Iterator[Finding]:
     """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
     workspace = Workspace(roots[0])
-    sources = [it for it in catalog.objects if it.builds[0].unit.is_chart and it.is_old(*_CONVERTED_KINDS)]
-    contents = {it.file: [other for other in catalog.objects if other.file == it.file] for it in sources}
+    sources = [
+        source
+        for source in catalog.objects
+        if source.builds[0].unit.is_chart and source.is_old(*_CONVERTED_KINDS)
+    ]
+    contents = {
+        source.file: [other for other in catalog.objects if other.file == source.file] for source in sources
+    }
     expandable = {
         path
         for path, objects in contents.items()
@@ -318,7 +343,11 @@ def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Fi
     errors = []
     for root in roots:
         sources, units = read_units(workspace.preview(root))
-        errors += [Finding(root, replace(it, sensitive=True)) for it in sources.diagnostics if it.is_error]
+        errors += [
+            Finding(root, replace(problem, sensitive=True))
+            for problem in sources.diagnostics
+            if problem.is_error
+        ]
         for unit in units:
             for document in unit.documents:
                 specs[unit.key].setdefault(document.ref, []).append(document.value.get("spec"))
@@ -335,7 +364,7 @@ def _compare(
     for source, result in conversion.converted.items():
         for expected in result.expected:
             actual = specs[expected.build.unit.key].get(_deployed_ref(expected), [])
-            corrections = [list(_json_patch("/spec", it, expected.value.get("spec"))) for it in actual]
+            corrections = [list(_json_patch("/spec", spec, expected.value.get("spec"))) for spec in actual]
             if all(corrections):
                 yield source, expected, corrections[0] if corrections else []
 
@@ -345,10 +374,20 @@ def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion)
     converted = {build.document for source in conversion.converted for build in source.builds}
     for unit in catalog.units:
         after = specs[unit.key]
-        agents = {(it.ref.namespace, it.ref.name) for it in unit.documents if it.ref.kind == "Agent"}
-        changed = [it for it in after if it.kind == "Agent" and (it.namespace, it.name) not in agents]
-        unconverted = (it for it in unit.documents if it not in converted and is_primary(it))
-        changed += [it.ref for it in unconverted if it.value.get("spec") not in after.get(it.ref, [])]
+        agents = {
+            (document.ref.namespace, document.ref.name)
+            for document in unit.documents
+            if document.ref.kind == "Agent"
+        }
+        changed = [ref for ref in after if ref.kind == "Agent" and (ref.namespace, ref.name) not in agents]
+        unconverted = (
+            document for document in unit.documents if document not in converted and is_primary(document)
+        )
+        changed += [
+            document.ref
+            for document in unconverted
+            if document.value.get("spec") not in after.get(document.ref, [])
+        ]
         for ref in changed:
             message = f"the migration would also change how `{unit.key[1]}` deploys {ref.kind} `{ref.name}`"
             yield Finding(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
@@ -367,7 +406,7 @@ def _deployed_ref(expected: Expectation) -> ObjectRef:
 def _select(source: SourceObject, expected: Expectation) -> dict[str, str]:
     """Return the `target` of a kustomize patch for one object."""
     ref = _deployed_ref(expected)
-    is_repeated = sum(it.unit is expected.build.unit for it in source.builds) > 1
+    is_repeated = sum(build.unit is expected.build.unit for build in source.builds) > 1
     name, namespace = (ref.name, ref.namespace) if is_repeated else (expected.name, source.ref.namespace)
     target = {"group": NEW_GROUP, "kind": ref.kind, "name": name, "namespace": namespace}
     return {key: value for key, value in target.items() if value and "${" not in value}
@@ -389,8 +428,11 @@ def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
     for root in roots:
         assert root.config is not None
         result = prepare_root(root, root.config, options, no_progress)
-        diagnostics = [*result.diagnostics, *(it for pair in result.pairs for it in pair.diagnostics)]
-        yield from (Finding(root, it) for it in diagnostics if it.is_error)
+        diagnostics = [
+            *result.diagnostics,
+            *(problem for pair in result.pairs for problem in pair.diagnostics),
+        ]
+        yield from (Finding(root, problem) for problem in diagnostics if problem.is_error)
 
 
 def _validate(
@@ -398,9 +440,9 @@ def _validate(
 ) -> Iterator[Finding]:
     """Compile the edited projects, and report each error at the 0.x object that causes it."""
     origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {
-        (it.build.unit.root.directory, _deployed_ref(it)): (source, it)
+        (expected.build.unit.root.directory, _deployed_ref(expected)): (source, expected)
         for source, result in conversion.converted.items()
-        for it in result.expected
+        for expected in result.expected
     }
     for finding in _compile(map(workspace.preview, roots), options):
         error, directory = finding.diagnostic, finding.root.directory

@@ -143,10 +143,10 @@ def _follow_field(old: Any, replacement: Replacement, path: FieldPath) -> FieldP
     if not (moved and replacement.documents and isinstance(moved[-1], int) and isinstance(text, str)):
         return moved
     fields = walk_fields(replacement.documents[0])
-    matches = [it for it, value in fields if value == text and it[-2:-1] == moved[-2:-1]]
+    matches = [candidate for candidate, value in fields if value == text and candidate[-2:-1] == moved[-2:-1]]
     if moved in matches or not matches:
         return moved
-    return next((it for it in matches if it[:-1] == moved[:-1]), matches[-1])
+    return next((candidate for candidate in matches if candidate[:-1] == moved[:-1]), matches[-1])
 
 
 def _insert_comments(

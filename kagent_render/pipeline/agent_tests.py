@@ -96,17 +96,20 @@ class AgentTests:
         self._leaks: list[Diagnostic] = []
         self._report, self._files, self._names = report, report.root.files, report.names
         listing = self._files.files(TEST_DIRECTORY)
-        for path in (*(it.path for it in listing.unreadable), *(it.path for it in listing.skipped)):
+        for path in (
+            *(error.path for error in listing.unreadable),
+            *(skipped.path for skipped in listing.skipped),
+        ):
             self._reject(path, "the path cannot be read, or is a symbolic link", "use a regular file")
-        for path in (it for it in listing.paths if it.endswith((".yaml", ".yml"))):
+        for path in (path for path in listing.paths if path.endswith((".yaml", ".yml"))):
             self._read_file(path)
         saved = () if self.errors else self._files.files(TRANSCRIPT_DIRECTORY).paths
-        self.orphans = [it for it in saved if it.endswith(".yaml") and it not in self.cases]
+        self.orphans = [path for path in saved if path.endswith(".yaml") and path not in self.cases]
 
     def warnings(self) -> Iterator[Diagnostic]:
         """Yield warnings for invalid tests and outdated or failed transcripts, and errors for API keys."""
         found = list(self.errors)
-        for case in (it for it in self.cases.values() if it.digest and it.state != "passed"):
+        for case in (case for case in self.cases.values() if case.digest and case.state != "passed"):
             subject = f"the test `{case.spec.name}` of `{case.agent}`"
             if case.state == "failed":
                 hint = f"read `{case.path}`, fix the agent or the test, and run `kagent-apply test`"
@@ -160,8 +163,8 @@ class AgentTests:
             dataset = DatasetSpec.model_validate(document.value)
         except ValidationError as invalid:
             self.errors += (
-                _invalid(document, it["loc"], f"`{it['loc'][-1]}`: {it['msg']}", _FORMAT_HINT)
-                for it in invalid.errors()
+                _invalid(document, error["loc"], f"`{error['loc'][-1]}`: {error['msg']}", _FORMAT_HINT)
+                for error in invalid.errors()
             )
             return
         if (agent := self._find_agent(document, dataset.name)) is None:
@@ -179,9 +182,9 @@ class AgentTests:
                 self.errors.append(_invalid(document, (*field, "name"), message, "rename one of them"))
                 continue
             evaluators: dict[FieldPath, Any] = {
-                (*owner, "evaluators", number): it
+                (*owner, "evaluators", number): evaluator
                 for owner, group in ((field, spec.evaluators), ((), dataset.evaluators))
-                for number, it in enumerate(group)
+                for number, evaluator in enumerate(group)
             }
             if not evaluators and spec.expected_output is None:
                 hint = "add `expected_output`, or `evaluators` such as `Contains: TEXT`"
@@ -203,10 +206,14 @@ class AgentTests:
 
     def _find_agent(self, document: Document, name: str) -> AgentResult | None:
         agents = self._report.pairs
-        found = [it for it in agents if name in (str(it.pair), f"{it.pair.namespace}/{it.pair.template}")]
+        found = [
+            agent
+            for agent in agents
+            if name in (str(agent.pair), f"{agent.pair.namespace}/{agent.pair.template}")
+        ]
         if len(found) == 1:
             return found[0]
-        near = suggest(name, [self._names.format(it.pair) for it in agents])
+        near = suggest(name, [self._names.format(agent.pair) for agent in agents])
         message, hint = (
             f"there is no agent `{name}`",
             f"did you mean `{near}`?" if near else "write `NAMESPACE/NAME`",
@@ -242,9 +249,9 @@ def _describe_model_input(lock: Lock, working_copy: WorkingCopy) -> list[str]:
     # Tests run a skill's edit before it is pinned, so pinning it must not make their transcripts stale.
     current = {skill: tree_digest(files) for skill, files in working_copy.read_skills(lock).items()}
     fields = [
-        (it.path, name, digest)
-        for it in lock.templates
-        for name, digest in it.fields.items()
+        (template.path, name, digest)
+        for template in lock.templates
+        for name, digest in template.fields.items()
         if name.removeprefix("declarative.").startswith(("tools", "outputSchema"))
     ]
     has_schema_file = any(name == "outputSchemaFrom" for _, name, _ in fields)
@@ -252,15 +259,15 @@ def _describe_model_input(lock: Lock, working_copy: WorkingCopy) -> list[str]:
     parts = [
         (lock.harness.variant, lock.harness.fields.get(lock.harness.variant)),
         *fields,
-        *((it.path, it.description) for it in lock.templates if it.path),
-        *((it.path, it.isolation, it.description) for it in lock.bindings),
-        *((it.path, it.digest) for it in lock.prompts),
-        *((it.digest, sorted(it.used_by)) for it in lock.inputs if it.kind in kinds),
-        *((it.server, it.digest, sorted(it.used_by)) for it in lock.pins),
+        *((template.path, template.description) for template in lock.templates if template.path),
+        *((binding.path, binding.isolation, binding.description) for binding in lock.bindings),
+        *((prompt.path, prompt.digest) for prompt in lock.prompts),
+        *((locked.digest, sorted(locked.used_by)) for locked in lock.inputs if locked.kind in kinds),
+        *((pin.server, pin.digest, sorted(pin.used_by)) for pin in lock.pins),
         *(
             (skill.path, skill.name, current.get(skill) or skill.digest or dict(artifact.source))
             for artifact in lock.artifacts
             for skill in artifact.skills
         ),
     ]
-    return sorted(json.dumps(it, sort_keys=True) for it in parts)
+    return sorted(json.dumps(part, sort_keys=True) for part in parts)

@@ -171,8 +171,8 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             diagnose=CompileCache(cache, root_cache_key(build_policy(config), config)).diagnose,
         )
     declared: list[Owner] = [
-        *(it.pair for it in preparation.outcomes),
-        *(it.ref for it in preparation.agents.outcomes),
+        *(outcome.pair for outcome in preparation.outcomes),
+        *(outcome.ref for outcome in preparation.agents.outcomes),
     ]
     unread = escalate_unread_sources(
         root, config, dataclasses.replace(sources, diagnostics=tuple(unread)), declared

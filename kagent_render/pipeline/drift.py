@@ -82,7 +82,9 @@ class Drift:
         owners = (*(agent.owner for agent in agents), *self._orphaned)
         self._names = AgentNames(owner for owner in owners if isinstance(owner, PairRef))
         self._causes: dict[object, tuple[str, list[PairRef]]] = {}
-        self.by_owner = {it.owner: list(self._check_agent(it)) for it in agents if it.revision is not None}
+        self.by_owner = {
+            agent.owner: list(self._check_agent(agent)) for agent in agents if agent.revision is not None
+        }
         self.general = [
             *self._check_orphans(),
             *self._check_shared_files(),
@@ -211,7 +213,11 @@ class Drift:
             return resource.document
         wanted = (cause.kind, namespace, cause.name)  # The inventory has no kagent 0.x agents.
         documents = self._preparation.documents
-        found = (it for it in documents if (it.ref.kind, it.ref.namespace, it.ref.name) == wanted)
+        found = (
+            document
+            for document in documents
+            if (document.ref.kind, document.ref.namespace, document.ref.name) == wanted
+        )
         return next(found, None)
 
     def _check_manifests(self, agent: AgentResult) -> Iterator[Diagnostic]:

@@ -241,7 +241,9 @@ def _locked_artifacts(output: OutputReader) -> Iterator[LockedArtifact]:
         text = output.read(path, _MAX_LOCK_BYTES)
         lock = read_lock(text, path) if _ARTIFACTS_SECTION in text else None
         if isinstance(lock, Lock):
-            yield from (it for it in lock.artifacts if it.tree_digest)  # `kagent/v0` downloads nothing
+            yield from (
+                artifact for artifact in lock.artifacts if artifact.tree_digest
+            )  # `kagent/v0` downloads nothing
 
 
 def to_selection(artifact: LockedArtifact) -> PinnedSelection:

@@ -57,7 +57,7 @@ def escalate_unread_sources(
         config,
         sources,
         lambda output: set(find_rendered_owners(output)).difference(declared),
-        lambda it: find_declared_owners(it.documents),
+        lambda found: find_declared_owners(found.documents),
     )
 
 
@@ -68,10 +68,18 @@ def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sour
     """
 
     def list_plugins(found: Sources) -> set[str]:
-        return {f"{it.ref.namespace}/{it.ref.name}" for it in found.documents if it.ref.kind == "AgentPlugin"}
+        return {
+            f"{document.ref.namespace}/{document.ref.name}"
+            for document in found.documents
+            if document.ref.kind == "AgentPlugin"
+        }
 
     return _escalate(
-        root, config, sources, lambda it: set(_locked_plugins(it)) - list_plugins(sources), list_plugins
+        root,
+        config,
+        sources,
+        lambda output: set(_locked_plugins(output)) - list_plugins(sources),
+        list_plugins,
     )
 
 
@@ -95,7 +103,11 @@ def _escalate(
     list_declared: Callable[[Sources], Iterable[_T]],
 ) -> Sequence[Diagnostic]:
     diagnostics = sources.diagnostics
-    unread = {it: it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error}
+    unread = {
+        problem: problem
+        for problem in diagnostics
+        if problem.reason is Reason.SOURCE_UNREADABLE and not problem.is_error
+    }
     if not unread and not sources.missing_paths:
         return diagnostics
     with open_output(root, config.output) as output:
@@ -104,23 +116,31 @@ def _escalate(
         return diagnostics
     name = min(map(str, missing))
     hint = f"fix the path; if you meant to remove the agent, delete its directory from `{config.output}`"
-    missing_paths = {it.source: dataclasses.replace(it, hint=hint) for it in sources.missing_paths}
+    missing_paths = {
+        problem.source: dataclasses.replace(problem, hint=hint) for problem in sources.missing_paths
+    }
     # Ignore the paths that were already missing when these agents last had manifests.
     commits = _read_recent_commits(root, config) if missing_paths else ()
-    if before := next((it for it in commits if missing.issubset(list_declared(it))), None):
-        known = {(it.source and it.source.path, it.message) for it in before.missing_paths}
+    if before := next((commit for commit in commits if missing.issubset(list_declared(commit))), None):
+        known = {
+            (problem.source and problem.source.path, problem.message) for problem in before.missing_paths
+        }
         missing_paths = {
-            at: it for at, it in missing_paths.items() if (at and at.path, it.message) not in known
+            at: problem
+            for at, problem in missing_paths.items()
+            if (at and at.path, problem.message) not in known
         }
     unread |= {
-        it: missing_paths[it.source] for it in diagnostics if it.source in missing_paths and not it.is_error
+        problem: missing_paths[problem.source]
+        for problem in diagnostics
+        if problem.source in missing_paths and not problem.is_error
     }
     reason = f"`{name}` has rendered output, but its manifest is missing and may be at that path"
     return [
         dataclasses.replace(error, severity=Severity.ERROR, message=f"{error.message}; {reason}")
-        if (error := unread.get(it))
-        else it
-        for it in diagnostics
+        if (error := unread.get(problem))
+        else problem
+        for problem in diagnostics
     ]
 
 
@@ -173,7 +193,10 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
         pair = outcome.pair
         metadata = {"namespace": pair.namespace, "name": object_name(pair)}
         lock = {"apiVersion": CONFIG_API_VERSION, "kind": "PreparedRevision", "metadata": metadata}
-        values = {manifest_path(pair, it.name): it.built.value for it in outcome.compiled.manifests}
+        values = {
+            manifest_path(pair, manifest.name): manifest.built.value
+            for manifest in outcome.compiled.manifests
+        }
         for path, value in {**values, lock_path(pair): lock}.items():
             for listed in ("", *parent_directories(path), path):
                 key = posixpath.normpath(f"{config.output}/{listed}")
@@ -183,7 +206,9 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
 
 def find_placeholder_images(config: RenderConfig, preparation: Preparation) -> Iterator[Diagnostic]:
     """Warn about Harness and RenderConfig images that still have the placeholder digest from `init`."""
-    harnesses = dict.fromkeys(it.compiled.harness.document for it in preparation.pairs if it.compiled)
+    harnesses = dict.fromkeys(
+        outcome.compiled.harness.document for outcome in preparation.pairs if outcome.compiled
+    )
     for document in (config.document, *harnesses):
         for field, text in walk_fields(document.value):
             if text.endswith(f"@sha256:{'0' * 64}"):

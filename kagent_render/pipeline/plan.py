@@ -36,11 +36,14 @@ _MAX_OBJECT_BYTES: Final = 1_048_576
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
     """Return one result for each agent and PlatformAgent, including those that failed to compile."""
     root_key = root_cache_key(preparation.policy, config)
-    names = Counter((it.pair.namespace, object_name(it.pair)) for it in preparation.pairs)
+    names = Counter((outcome.pair.namespace, object_name(outcome.pair)) for outcome in preparation.pairs)
     return [
-        *(_render_pair(it, preparation, config, cache, root_key, names) for it in preparation.pairs),
-        *(_render_v0_agent(it, preparation) for it in preparation.v0_agents),
-        *(_render_platform_agent(it, preparation, config) for it in preparation.agents.outcomes),
+        *(
+            _render_pair(outcome, preparation, config, cache, root_key, names)
+            for outcome in preparation.pairs
+        ),
+        *(_render_v0_agent(agent, preparation) for agent in preparation.v0_agents),
+        *(_render_platform_agent(outcome, preparation, config) for outcome in preparation.agents.outcomes),
     ]
 
 
@@ -89,19 +92,27 @@ def _check_keys(
 ) -> list[Diagnostic]:
     """Report the manifest fields from which an API key would be copied into a lock."""
     keys = set(filter(None, map(find_key, walk_strings(document))))
-    keys.update(name for it in lock.credentials for name in (it.name, it.key) if is_opaque_key(name))
+    keys.update(
+        name
+        for credential in lock.credentials
+        for name in (credential.name, credential.key)
+        if is_opaque_key(name)
+    )
     documents = preparation.documents if keys else ()
     places: list[tuple[Document, FieldPath]] = [
-        (it, at) for it in documents for at, text in walk_fields(it.value) if any(key in text for key in keys)
+        (manifest, at)
+        for manifest in documents
+        for at, text in walk_fields(manifest.value)
+        if any(key in text for key in keys)
     ]
     # A prompt template can join a key from several fields.
     if keys and not places:
-        places += ((it, ("spec",)) for it in documents if it.ref.name == pair.template)
+        places += ((manifest, ("spec",)) for manifest in documents if manifest.ref.name == pair.template)
     message = "the value looks like an API key, so it is not written to the lock"
     hint = "keep the key in a Secret and refer to it by name; revoke it if it was committed"
     return [
-        it.diagnostic(Reason.CREDENTIAL_LITERAL, at, message, hint=hint, sensitive=True).with_pair(pair)
-        for it, at in places
+        manifest.diagnostic(Reason.CREDENTIAL_LITERAL, at, message, hint=hint, sensitive=True).with_pair(pair)
+        for manifest, at in places
     ]
 
 

@@ -81,12 +81,14 @@ def plan_write(
     """
     runs = compare(agents)
     if blocked := {owner: errors for run in reversed(runs) for owner, errors in run.drift.blocked.items()}:
-        runs = compare([it.reject(blocked[it.owner]) if it.owner in blocked else it for it in agents])
+        runs = compare(
+            [agent.reject(blocked[agent.owner]) if agent.owner in blocked else agent for agent in agents]
+        )
     run = runs[-1]
     unmanaged = [
         diagnostic
-        for it in runs
-        for diagnostic in report_unmanaged(it.drift.comparison, run.config.output, Severity.WARNING)
+        for compared in runs
+        for diagnostic in report_unmanaged(compared.drift.comparison, run.config.output, Severity.WARNING)
     ]
     unmanaged = escalate_warnings(unmanaged, strict=strict)
     aborted = (run.failed and not keep_going) or any(diagnostic.is_error for diagnostic in unmanaged)

@@ -119,9 +119,9 @@ class RootReport:
     @property
     def names(self) -> AgentNames:
         """The names to print for the agents in this report."""
-        owners = [*(it.owner for it in self.agents), *self.removed_agents]
-        mentioned = (*owners, *(it.pair for it in self.diagnostics))
-        return AgentNames(it for it in mentioned if isinstance(it, PairRef))
+        owners = [*(agent.owner for agent in self.agents), *self.removed_agents]
+        mentioned = (*owners, *(diagnostic.pair for diagnostic in self.diagnostics))
+        return AgentNames(owner for owner in mentioned if isinstance(owner, PairRef))
 
 
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:

@@ -65,13 +65,17 @@ def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
     bound: dict[tuple[str, str], McpServer | None] = {}
     tool_lists: dict[tuple[str, str], list[tuple[str, ...]]] = {}
     for template in list_templates(inventory):
-        for tool in (it for it in template.tools if isinstance(it, McpBinding)):
+        for tool in (tool for tool in template.tools if isinstance(tool, McpBinding)):
             server = inventory.mcp_servers.get((tool.server_kind, template.namespace, tool.server_name))
             key = server.identity if server else (template.namespace, tool.server_name)
             bound[key] = server
             tool_lists.setdefault(key, []).append(tool.tools)
-    servers = {it.identity: it for it in inventory.mcp_servers.values()} | bound
-    errors = {it.source.path: it for it in preparation.diagnostics if it.is_error and it.source}
+    servers = {server.identity: server for server in inventory.mcp_servers.values()} | bound
+    errors = {
+        problem.source.path: problem
+        for problem in preparation.diagnostics
+        if problem.is_error and problem.source
+    }
     for key, server in sorted(servers.items()):
         yield replace(
             _describe(server, inventory) if server else ToolServer(*key),

@@ -48,19 +48,21 @@ def load_skills(
     Raises:
         RenderError: A skill is unavailable or does not match the lock.
     """
-    skills = {it.digest: _to_files(pack_definitions(it.tools)) for it in lock.pins}
+    skills = {pin.digest: _to_files(pack_definitions(pin.tools)) for pin in lock.pins}
     if not lock.artifacts:
         return skills
     files = WorkTree(project) if isinstance(project, Path) else project
     config, diagnostics = read_config(files)
     if config is None:
         raise RenderError(diagnostics[0].message, diagnostics[0].hint)
-    sources = [source for it in lock.artifacts if (source := parse_safe_identity(dict(it.source)))]
+    sources = [
+        source for artifact in lock.artifacts if (source := parse_safe_identity(dict(artifact.source)))
+    ]
     if len(sources) != len(lock.artifacts):
         raise RenderError("the lock contains an invalid artifact source", "render the agent again")
     directory = project if isinstance(project, Path) else Path()
     root = Root(directory, "", files, files, files, checkout or files, repository, "", config, ())
-    known = {source: it for source, it in (fetched or {}).items() if isinstance(it, Package)}
+    known = {source: result for source, result in (fetched or {}).items() if isinstance(result, Package)}
     for artifact, source in zip(lock.artifacts, sources, strict=True):
         # An agent and its sub-agents may select different skills of one plugin.
         selections = [to_selection(other) for other in lock.artifacts if other.source == artifact.source]

@@ -198,7 +198,9 @@ def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only
 def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str]:
     """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
     planned = plan.files
-    unexpected = [it for it in entries if it.kind is not OutputEntryKind.FILE or it.path not in planned]
+    unexpected = [
+        entry for entry in entries if entry.kind is not OutputEntryKind.FILE or entry.path not in planned
+    ]
     if not unexpected:
         return
     files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))

@@ -301,7 +301,11 @@ def _plan_store(
     }
     managed = {name for name in names if _CONTENT.fullmatch(name) or _TEMPORARY.fullmatch(name)}
     return _StorePlan(
-        {content_name(digest): it for digest, it in packages.items() if not is_intact(files, digest)},
+        {
+            content_name(digest): package
+            for digest, package in packages.items()
+            if not is_intact(files, digest)
+        },
         {name: data for name, data in wanted.items() if _read_optional(files, name) != data},
         sorted(managed - {content_name(entry.digest) for entry in entries}),
         sorted({*names} - managed - wanted.keys()),

@@ -181,10 +181,13 @@ class LocalSkills:
             return template
         skills = [local.pop(skill.name, skill) for skill in template.skills]
         plugins = [
-            replace(it, skills=tuple(n for n in it.skills if n not in local)) for it in template.plugins
+            replace(plugin, skills=tuple(n for n in plugin.skills if n not in local))
+            for plugin in template.plugins
         ]
         return replace(
-            template, skills=(*skills, *local.values()), plugins=tuple(it for it in plugins if it.skills)
+            template,
+            skills=(*skills, *local.values()),
+            plugins=tuple(plugin for plugin in plugins if plugin.skills),
         )
 
     def _read(self, name: str, source: ArtifactSource, inner: str) -> Package | None:

@@ -44,7 +44,9 @@ _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.
 def describe_pair(compiled: CompiledPair, policy: Policy) -> dict[str, Any]:
     """Describe an agent's runtime and Harness, and the models and tools of it and its sub-agents."""
     boundaries = [boundary for boundary, _ in compiled.boundaries]
-    members = {it.path: (it, each.bundle) for each in boundaries for it in each.bundle.agent.members()}
+    members = {
+        member.path: (member, each.bundle) for each in boundaries for member in each.bundle.agent.members()
+    }
     facts = list(pair_facts(compiled, policy))
     return {
         "target": compiled.target,
@@ -73,8 +75,12 @@ def _describe_member(
         "model": model,
         "servers": list(_describe_servers(agent, bundle)),
         "skills": [
-            {"name": it.name, "source": format_source(it.source).replace("`", ""), "digest": it.digest}
-            for it in agent.skills
+            {
+                "name": skill.name,
+                "source": format_source(skill.source).replace("`", ""),
+                "digest": skill.digest,
+            }
+            for skill in agent.skills
         ],
         "settings": _describe_settings(facts, node.path),
     }
@@ -87,7 +93,7 @@ def _redact(text: str) -> str:
 def _describe_servers(agent: AgentConfiguration, bundle: Bundle) -> Iterator[dict[str, Any]]:
     approvals = tool_approvals(agent, bundle)
     servers = (tool.server.server for tool in agent.tools if isinstance(tool, McpTool))
-    for kind, name, url in dict.fromkeys((it.ref.kind, it.name, it.url) for it in servers):
+    for kind, name, url in dict.fromkeys((server.ref.kind, server.name, server.url) for server in servers):
         yield _describe_server(kind, name, redact_url(url), approvals, pinned_tools(agent))
 
 
@@ -144,8 +150,12 @@ def _describe_runtime(compiled: CompiledPair) -> dict[str, Any]:
         "name": record.runtime,
         "record": record.name,
         "capabilities": {
-            name: {"value": it.value, "othersUnproven": it.others_unproven, "evidence": it.evidence or None}
-            for name, it in capabilities.items()
+            name: {
+                "value": capability.value,
+                "othersUnproven": capability.others_unproven,
+                "evidence": capability.evidence or None,
+            }
+            for name, capability in capabilities.items()
         },
         "requirements": {
             name: None if record.is_unproven(need) else not record.denies(need)
@@ -180,14 +190,16 @@ def describe_v0_agent(agent: V0Agent) -> dict[str, Any]:
         "variant": lock.harness.variant,
         "image": lock.harness.image or None,
         "members": [_describe_v0_member(member, lock, facts) for member in agent.members],
-        "boundaries": [_describe_pod(it.path, lock, facts) for it in agent.members if it.document],
+        "boundaries": [
+            _describe_pod(member.path, lock, facts) for member in agent.members if member.document
+        ],
         "runtime": None,
     }
 
 
 def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> dict[str, Any]:
-    values = {(it.topic, it.name): it.value for it in facts if it.path == member.path}
-    named = next((it.name for it in member.uses if it.kind == "ModelConfig"), None)
+    values = {(fact.topic, fact.name): fact.value for fact in facts if fact.path == member.path}
+    named = next((use.name for use in member.uses if use.kind == "ModelConfig"), None)
     provider, _, name = values.get((topics.MODEL, ""), f" {named}").partition(" ")
     model = {
         "provider": provider or None,
@@ -205,18 +217,18 @@ def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> di
         "model": model if named else None,
         "servers": [
             _describe_server(
-                it.kind,
-                it.name,
-                values.get((topics.SERVER, it.label), "").split(" ")[0],
+                server.kind,
+                server.name,
+                values.get((topics.SERVER, server.label), "").split(" ")[0],
                 approvals,
                 list_pinned(member),
             )
-            for it in {it.label: it for it in member.uses if it.is_server}.values()
+            for server in {use.label: use for use in member.uses if use.is_server}.values()
         ],
         "skills": [
-            {"name": it.name, "source": it.value, "digest": None}
-            for it in lock_facts(lock)
-            if (it.topic, it.path) == (topics.SOURCE, member.path)
+            {"name": fact.name, "source": fact.value, "digest": None}
+            for fact in lock_facts(lock)
+            if (fact.topic, fact.path) == (topics.SOURCE, member.path)
         ],
         "settings": _describe_settings(facts, member.path),
     }
@@ -226,13 +238,20 @@ def _describe_pod(path: str, lock: Lock, facts: Sequence[Fact]) -> dict[str, Any
     return {
         "path": path,
         "secrets": [
-            {"name": it.name, "key": it.key, "variables": [it.env] if it.env else [], "headers": []}
-            for it in lock.credentials
-            if it.boundary == path
+            {
+                "name": credential.name,
+                "key": credential.key,
+                "variables": [credential.env] if credential.env else [],
+                "headers": [],
+            }
+            for credential in lock.credentials
+            if credential.boundary == path
         ],
         "hosts": ["any"],
         "hostsEnforced": False,
         "builtinTools": [
-            it.value or it.name for it in facts if (it.topic, it.path) == (topics.BUILTIN_TOOLS, path)
+            fact.value or fact.name
+            for fact in facts
+            if (fact.topic, fact.path) == (topics.BUILTIN_TOOLS, path)
         ],
     }

@@ -76,8 +76,8 @@ class Builder:
         The objects can also come from a Flux Kustomization or Argo CD Application that `candidate` deploys.
         If one of those has a `${variable}` in its `path`, its contents are unknown, so the result is True.
         """
-        plans = [it.plan for it in self._finder.descend(candidate)]
-        return any(map(self._is_relevant, plans)) or any("${" in it.path for it in plans[1:])
+        plans = [reached.plan for reached in self._finder.descend(candidate)]
+        return any(map(self._is_relevant, plans)) or any("${" in plan.path for plan in plans[1:])
 
     def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
         """Build `candidate`, and then any Flux Kustomizations and Argo CD Applications that it deploys.
@@ -93,7 +93,11 @@ class Builder:
             children = (
                 self._finder.children(current)
                 if documents is None
-                else [it for it in self._finder.deployers_among(documents) if not self._finder.is_foreign(it)]
+                else [
+                    child
+                    for child in self._finder.deployers_among(documents)
+                    if not self._finder.is_foreign(child)
+                ]
             )
             chain = (*parents, current.identity)
             for child in children:
@@ -115,7 +119,7 @@ class Builder:
         # If the project lies inside the chart, its other files are ordinary manifests.
         holds_project = is_within(self._checkout.root, directory)
         self.consumed.update(
-            it for it in chart.inputs if not holds_project or self._checkout.find_chart(it) is not None
+            path for path in chart.inputs if not holds_project or self._checkout.find_chart(path) is not None
         )
         inputs = frozenset(map(self._checkout.to_project, chart.inputs))
         files = tuple(map(self._checkout.to_project, chart.release.values_files))
@@ -140,19 +144,19 @@ class Builder:
             # A parent that transforms its resources may pass patches or variables to the deployers below it,
             # so its failure affects their agents too.
             affected = self._finder.descend(candidate) if plan.transforms else [candidate]
-            required = listed or any(self._finder.has_agents(it.plan) for it in affected)
+            required = listed or any(self._finder.has_agents(reached.plan) for reached in affected)
             self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
         self.entrypoints.append(
             EntryPoint(
                 kind,
                 path,
                 label,
-                tuple(_expose_unresolved(it) for it in documents or () if self._keeps(it)),
+                tuple(_expose_unresolved(document) for document in documents or () if self._keeps(document)),
                 frozenset(map(self._checkout.to_project, result.inputs)),
                 tuple(
-                    self._checkout.to_project(it)
-                    for it in plan.patches
-                    if it not in plan.rewritten and it != candidate.path
+                    self._checkout.to_project(patch)
+                    for patch in plan.patches
+                    if patch not in plan.rewritten and patch != candidate.path
                 ),
                 " ".join([deployer.origin, *sorted(result.undeployed_variables)]) if deployer else "",
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
@@ -163,9 +167,11 @@ class Builder:
 
     def _build(self, candidate: Candidate, context: Sequence[Candidate], result: _Result) -> list[Document]:
         plan, deployer = candidate.plan, candidate.deployer
-        problems = [it for path in sorted(plan.resources) for it in self._finder.parse(path).diagnostics]
+        problems = [
+            problem for path in sorted(plan.resources) for problem in self._finder.parse(path).diagnostics
+        ]
         self.diagnostics += problems
-        if errors := [*plan.errors, *(it for it in problems if it.is_error)]:
+        if errors := [*plan.errors, *(problem for problem in problems if problem.is_error)]:
             raise BuildError(*errors)
         if deployer and MARKER_PREFIX in plan.path:
             hint = "define the variable in `postBuild.substitute` of the parent Kustomization"
@@ -187,19 +193,19 @@ class Builder:
         if self._finder.has_agents(plan):
             self.diagnostics += check_scanned_files(self._checkout, deployer, plan)
         documents = map(deployer.finish, self._read_objects(candidate, variables, result))
-        return [it for it in documents if not deployer.skips(it)]
+        return [document for document in documents if not deployer.skips(document)]
 
     def _read_objects(
         self, candidate: Candidate, variables: Variables | None, result: _Result
     ) -> list[Document]:
         """Return the relevant objects of a build. kustomize is skipped if it would only concatenate files."""
         plan, documents = candidate.plan, []
-        written = [it for path in sorted(plan.resources) for it in self._read_file(path)]
+        written = [document for path in sorted(plan.resources) for document in self._read_file(path)]
         if variables == Variables():
             variables = None
         if not plan.transforms and not (variables and self._may_have_variables(plan)):
             is_plain_argocd = candidate.deployer and candidate.deployer.kind == "argocd" and plan.scanned
-            return [it for it in written if is_plain_argocd or not _is_local_config(it)]
+            return [document for document in written if is_plain_argocd or not _is_local_config(document)]
         if (key := repr(plan.rewritten)) not in self._builds:
             self._builds[key] = KustomizeBuild(self._checkout, plan, self._finder.position(candidate))
         build, sources = self._builds[key], self._index_sources(plan, written)
@@ -237,12 +243,16 @@ class Builder:
         return _mark_hashed_secrets(plan, documents)
 
     def _may_have_variables(self, plan: BuildPlan) -> bool:
-        return plan.transforms or any(may_contain_variable(self._checkout.peek(it)) for it in plan.resources)
+        return plan.transforms or any(
+            may_contain_variable(self._checkout.peek(path)) for path in plan.resources
+        )
 
     def _read_file(self, path: str) -> list[Document]:
         if self._finder.for_inventory:
             return self._checkout.documents(path)
-        deployers = dict.fromkeys(it.deployer.document for it in self._finder.candidates(path) if it.deployer)
+        deployers = dict.fromkeys(
+            candidate.deployer.document for candidate in self._finder.candidates(path) if candidate.deployer
+        )
         return [*self._finder.parse(path).documents, *deployers]
 
     def _index_sources(
@@ -250,13 +260,15 @@ class Builder:
     ) -> defaultdict[tuple[str, str | None, object], list[str]]:
         """Map (kind, namespace or `*`, name) to the files that define or generate that object."""
         sources: defaultdict[tuple[str, str | None, object], list[str]] = defaultdict(list)
-        for it in written:
-            for namespace in (it.ref.namespace, "*"):
-                sources[it.ref.kind, namespace, it.ref.name].append(it.path)
+        for document in written:
+            for namespace in (document.ref.namespace, "*"):
+                sources[document.ref.kind, namespace, document.ref.name].append(document.path)
         for path, values in plan.rewritten.items():
             for kind in ("ConfigMap", "Secret"):
-                for it in as_list(get_field(values, 0, f"{kind.lower()}generator")):
-                    sources[kind, "*", str(get_field(it, "name"))].append(self._checkout.to_project(path))
+                for generator in as_list(get_field(values, 0, f"{kind.lower()}generator")):
+                    sources[kind, "*", str(get_field(generator, "name"))].append(
+                        self._checkout.to_project(path)
+                    )
         return sources
 
     def _parse(self, text: str, candidate: Candidate, variables: Variables | None) -> list[Document]:
@@ -265,28 +277,35 @@ class Builder:
         if variables and "$" in text and any(map(variables.applies_to, before := parse_built(text, path))):
             text = variables.substitute(text)
             documents = [
-                replace(it, value=mark_emptied(before[0].value, it.value)) for it in parse_built(text, path)
+                replace(document, value=mark_emptied(before[0].value, document.value))
+                for document in parse_built(text, path)
             ]
             self._check_substituted(documents, candidate, variables)
         if documents is None:
             data = text.encode()
             is_wanted = self._finder.for_inventory or may_contain_input(data) or mentions_deployer(data)
             documents = parse_built(text, path) if is_wanted else []
-        return [it for it in documents if self._keeps(it) or mentions_deployer(it.ref.api_version.encode())]
+        return [
+            document
+            for document in documents
+            if self._keeps(document) or mentions_deployer(document.ref.api_version.encode())
+        ]
 
     def _check_substituted(
         self, documents: Sequence[Document], candidate: Candidate, variables: Variables
     ) -> None:
         """Warn about unresolved Flux variables that could make Flux fail or obscure an object's kind."""
         position = self._finder.position(candidate)
-        for it in documents:
-            title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
-            for problem in read_markers(" ".join([it.ref.api_version, it.ref.kind, *it.value])):
+        for document in documents:
+            title = sanitize_text(f"{document.ref.kind} {document.ref.name}")
+            for problem in read_markers(
+                " ".join([document.ref.api_version, document.ref.kind, *document.value])
+            ):
                 message = f"cannot tell whether an object in this build is an agent, because {problem}"
                 hint = "do not use variables in an object's `apiVersion`, `kind` or top-level keys"
                 self._warn(Reason.VARIABLE_UNRESOLVED, position, message, hint, "kind")
-            if not is_primary(it):
-                for problem in sorted(variables.undefined.intersection(read_markers(repr(it.value)))):
+            if not is_primary(document):
+                for problem in sorted(variables.undefined.intersection(read_markers(repr(document.value)))):
                     message = (
                         f"in `{title}`, {problem}, so Flux 1.9 will apply nothing from this Kustomization"
                     )
@@ -320,9 +339,9 @@ class Builder:
         """
         namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
 
-        def matches(it: Document) -> bool:
-            return (it.ref.kind, it.ref.name) == wanted and (
-                not namespace or it.ref.namespace in (None, namespace)
+        def matches(document: Document) -> bool:
+            return (document.ref.kind, document.ref.name) == wanted and (
+                not namespace or document.ref.namespace in (None, namespace)
             )
 
         def closeness(path: str) -> int:
@@ -333,16 +352,18 @@ class Builder:
                 if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
                     result.inputs.update(other.plan.inputs)
                     documents = self._read_objects(other, None, _Result("", set()))
-                    yield from ((closeness(other.path), it) for it in documents if matches(it))
+                    yield from (
+                        (closeness(other.path), document) for document in documents if matches(document)
+                    )
 
         deployed = list(build((*context, candidate))) or list(
-            build(it for it in self._finder.all_candidates if it.deployer)
+            build(peer for peer in self._finder.all_candidates if peer.deployer)
         )
         written = () if deployed else filter(matches, self._finder.search(wanted[1]))
-        copies = [(self._checkout.to_repository(it.path), it) for it in written]
+        copies = [(self._checkout.to_repository(document.path), document) for document in written]
         result.inputs.update(path for path, _ in copies)
-        found = deployed or [(closeness(path), it) for path, it in copies]
-        best = [it for score, it in found if score == max(score for score, _ in found)]
+        found = deployed or [(closeness(path), document) for path, document in copies]
+        best = [document for score, document in found if score == max(score for score, _ in found)]
         for other_copy in best[1:] if self._may_have_variables(candidate.plan) else ():
             if other_copy.value.get("data") != best[0].value.get("data"):
                 message = (
@@ -371,10 +392,14 @@ def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Doc
     commit and the cluster. The fields are reported as errors when the object is validated.
     """
     names = []
-    for ref in (it.ref for it in documents if plan.file_secrets and it.ref.kind == "Secret"):
+    for ref in (
+        document.ref for document in documents if plan.file_secrets and document.ref.kind == "Secret"
+    ):
         if NAME_HASH.search(name := ref.name or ""):
             # The name may also have a prefix or suffix, so the longest match identifies the generator.
-            generators = [it for it in sorted(plan.generated) if it in NAME_HASH.sub("", name)]
+            generators = [
+                generator for generator in sorted(plan.generated) if generator in NAME_HASH.sub("", name)
+            ]
             if max(generators, key=len, default=None) in plan.file_secrets:
                 names.append(name)
 

@@ -50,7 +50,7 @@ def parse_built(text: str, path: str) -> list[Document]:
         raise BuildError(
             build_diagnostic(Reason.BUILD_FAILED, SourcePosition(path, 1, 1), message, hint)
         ) from None
-    return [item for it in parsed for item in unwrap_lists(path, it.value, it.locator)]
+    return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]
 
 
 @dataclass(frozen=True, eq=False)
@@ -80,8 +80,11 @@ class SourceTrace(BuildOrigin):
         """The object as it is written in its file, or None if it is generated."""
         written = self.checkout.documents(self.checkout.to_repository(self.built.path))
         return max(
-            (it for it in written if may_be_source(it, self.built)),
-            key=lambda it: (len(it.ref.name or ""), it.ref.namespace == self.built.ref.namespace),
+            (candidate for candidate in written if may_be_source(candidate, self.built)),
+            key=lambda candidate: (
+                len(candidate.ref.name or ""),
+                candidate.ref.namespace == self.built.ref.namespace,
+            ),
             default=None,
         )
 
@@ -111,7 +114,9 @@ class SourceTrace(BuildOrigin):
             name = self.checkout.to_project(path)
             for patch in _parse_patches(name, self.checkout.peek(path)):
                 found = self._find_in_patch(patch.value, field, value)
-                if found is not None and any(self._may_apply(patch, it) for it in self._find_targets(path)):
+                if found is not None and any(
+                    self._may_apply(patch, target) for target in self._find_targets(path)
+                ):
                     yield patch.position(found)
                 for location, text in _inline_patches(patch.value):
                     target = get_field(patch.value, *location[:-1], "target")
@@ -151,7 +156,9 @@ class SourceTrace(BuildOrigin):
 
 def _parse_patches(path: str, data: bytes) -> list[Document]:
     try:
-        return [Document(path, it.value, it.locator) for it in read_yaml(data, strict=False)]
+        return [
+            Document(path, document.value, document.locator) for document in read_yaml(data, strict=False)
+        ]
     except YAMLInvalidError:
         return []
 
@@ -197,14 +204,14 @@ def merge_entrypoints(
     """
     definitions: dict[object, list[tuple[EntryPoint, Document]]] = {}
     for entry in entrypoints:
-        for document in (with_default_namespace(it, namespace) for it in entry.documents):
+        for document in (with_default_namespace(document, namespace) for document in entry.documents):
             others = definitions.setdefault(document.ref, [])
-            if not any(owner is not entry and it.value == document.value for owner, it in others):
+            if not any(owner is not entry and other.value == document.value for owner, other in others):
                 others.append((entry, document))
     return [
-        it
-        if it.entrypoint or all(owner is entry for owner, _ in found)
-        else SourceTrace(checkout, it, entrypoint=entry.label).attach()
+        document
+        if document.entrypoint or all(owner is entry for owner, _ in found)
+        else SourceTrace(checkout, document, entrypoint=entry.label).attach()
         for found in definitions.values()
-        for entry, it in found
+        for entry, document in found
     ]

@@ -169,9 +169,15 @@ class Checkout:
         """Return the directory of the Helm chart that has this file among its templates, if any."""
         if "templates/" not in path:
             return None
-        charts = (posixpath.dirname(it) for it in parent_paths(path) if posixpath.basename(it) == "templates")
+        charts = (
+            posixpath.dirname(parent)
+            for parent in parent_paths(path)
+            if posixpath.basename(parent) == "templates"
+        )
         markers = (CHART_FILE, "templates/_helpers.tpl")  # Some projects generate Chart.yaml for a release.
-        return next((it for it in charts for name in markers if self.exists(posixpath.join(it, name))), None)
+        return next(
+            (chart for chart in charts for name in markers if self.exists(posixpath.join(chart, name))), None
+        )
 
     def _locate(self, path: str) -> tuple[Reader, str]:
         if is_within(path, self.root):

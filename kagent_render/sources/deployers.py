@@ -132,7 +132,8 @@ class Deployer:
 def apply_policy(document: Document) -> str:
     """Return the lower-case value of an object's Flux apply policy label or annotation, such as `ignore`."""
     values = (
-        get_field(document.value, "metadata", it, _FLUX_APPLY_POLICY) for it in ("annotations", "labels")
+        get_field(document.value, "metadata", block, _FLUX_APPLY_POLICY)
+        for block in ("annotations", "labels")
     )
     return str(next(filter(None, values), "")).lower()
 
@@ -184,15 +185,22 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
         )
     existing = checkout.find_kustomization(directory)
     entries = () if existing else (*checkout.files(directory), *checkout.links(directory))
-    names = list_resources(checkout, deployer, directory, (it for it in entries if not is_ignored(it)))
+    names = list_resources(
+        checkout, deployer, directory, (entry for entry in entries if not is_ignored(entry))
+    )
 
     def edit(value: dict[str, Any]) -> dict[str, Any]:
         if existing is None:
             value["resources"] = [f"./{name}" for name in names if not name.endswith(CONFIG_FILE)]
         edits = deployer.edits
         if as_mapping(deployer.options.get("kustomize") or deployer.options).get("ignoreMissingComponents"):
-            paths = {str(it): resolve_path(directory, str(it)) for it in as_list(edits.get("components"))}
-            edits["components"] = [it for it, path in paths.items() if path is None or checkout.files(path)]
+            paths = {
+                str(component): resolve_path(directory, str(component))
+                for component in as_list(edits.get("components"))
+            }
+            edits["components"] = [
+                component for component, path in paths.items() if path is None or checkout.files(path)
+            ]
         for name, content in edits.items():
             merge = _merge_images if name == "images" else _merge
             value[name.lower()] = merge(value.get(name.lower()), content)
@@ -204,7 +212,7 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
     plan.patches.append(checkout.to_repository(deployer.document.path))
     plan.errors += _check_options(deployer)
     plan.errors += _check_overridden_files(checkout, deployer, plan, is_ignored)
-    plan.scanned = [posixpath.join(directory, it) for it in names]
+    plan.scanned = [posixpath.join(directory, name) for name in names]
     return plan
 
 
@@ -213,8 +221,12 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
 
     Each result takes the path of the file that defines the object. Its resources are relative to that file.
     """
-    files = (it for it in paths if it.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(it)))
-    deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
+    files = (
+        path for path in paths if path.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(path))
+    )
+    deployers = (
+        deployer for path in files for found in checkout.documents(path) for deployer in find_deployers(found)
+    )
     for deployer in deployers:
         value, directory, document = deployer.edits, deployer.directory, deployer.document
         if directory is None:
@@ -245,14 +257,16 @@ def _merge_images(existing: object, added: object) -> list[Any]:
     """Merge entries of `images` by name, as Flux does. A tag and a digest are replaced together."""
     merged = list(as_list(existing))
     for entry in map(as_mapping, as_list(added)):
-        names = [get_field(it, "name") for it in merged]
+        names = [get_field(image, "name") for image in merged]
         if entry.get("name") not in names:
             merged.append(entry)
             continue
         index = names.index(entry.get("name"))
         replaced = ("newTag", "digest") if entry.get("newTag") or entry.get("digest") else ()
-        merged[index] = {key: it for key, it in as_mapping(merged[index]).items() if key not in replaced}
-        merged[index] |= {key: it for key, it in entry.items() if it}
+        merged[index] = {
+            key: value for key, value in as_mapping(merged[index]).items() if key not in replaced
+        }
+        merged[index] |= {key: value for key, value in entry.items() if value}
     return merged
 
 
@@ -309,7 +323,9 @@ def _may_target_agents(rule: object) -> bool:
     """Return whether a rule in Flux's drift detection may ignore changes to objects that agents use."""
     kind = str(get_field(rule, "target", "kind") or "")
     return (
-        not kind.isalnum() or "Agent" in kind or any(kind == it for _, it in PRIMARY_KINDS | SUPPORTING_KINDS)
+        not kind.isalnum()
+        or "Agent" in kind
+        or any(kind == known for _, known in PRIMARY_KINDS | SUPPORTING_KINDS)
     )
 
 
@@ -323,7 +339,9 @@ def _check_overridden_files(
             plan.inputs.add(path)
             message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
             yield deployer.report(("path",), message, "make the same change in a kustomization instead")
-    if hidden := min((it for it in plan.inputs if is_ignored(it) and checkout.exists(it)), default=None):
+    if hidden := min(
+        (path for path in plan.inputs if is_ignored(path) and checkout.exists(path)), default=None
+    ):
         message = (
             f"the build needs `{sanitize_text(checkout.to_project(hidden))}`, but Flux ignores that file"
         )
@@ -335,7 +353,7 @@ def _check_overridden_files(
 def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan) -> Iterator[Diagnostic]:
     """Warn about files that make Flux reject a whole directory when it has no kustomization."""
     for path in plan.scanned if deployer.kind == "flux" else ():
-        if not all(it.ref.kind and it.ref.name for it in checkout.documents(path)):
+        if not all(document.ref.kind and document.ref.name for document in checkout.documents(path)):
             message = f"Flux Kustomization `{deployer.document.ref.name}` will fail on this non-manifest file"
             position = SourcePosition(checkout.to_project(path), 1, 1)
             hint = "move the file, or add a `kustomization.yaml` that lists the manifests"
@@ -349,14 +367,16 @@ def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> 
 
     `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
     """
-    files = sorted((it for it in paths if posixpath.basename(it) == ".sourceignore"), key=len, reverse=True)
-    texts = [("", ignore.encode()), *((posixpath.dirname(it), checkout.peek(it)) for it in files)]
+    files = sorted(
+        (path for path in paths if posixpath.basename(path) == ".sourceignore"), key=len, reverse=True
+    )
+    texts = [("", ignore.encode()), *((posixpath.dirname(path), checkout.peek(path)) for path in files)]
     rules = [
-        (at, tuple(it for it in map(bytes.strip, text.splitlines()) if it and it[:1] != b"#"))
+        (at, tuple(line for line in map(bytes.strip, text.splitlines()) if line and line[:1] != b"#"))
         for at, text in texts
     ]
     defaults = (("", tuple(_FLUX_IGNORED_BY_DEFAULT.encode().split())),)
-    return _compile_ignore_rules(tuple(it for it in rules if it[1]) or defaults)
+    return _compile_ignore_rules(tuple(rule for rule in rules if rule[1]) or defaults)
 
 
 @lru_cache(maxsize=8)  # Matching is slow, and a review reads the same rules several times.
@@ -367,11 +387,11 @@ def _compile_ignore_rules(rules: tuple[tuple[str, tuple[bytes, ...]], ...]) -> C
 
     def is_ignored(path: str) -> bool:
         verdicts = (
-            match(it[len(directory) :].lstrip("/"))
+            match(prefix[len(directory) :].lstrip("/"))
             for directory, match in filters
-            for it in (path, *(f"{parent}/" for parent in parent_paths(path) if parent != directory))
-            if it != "/" and is_within(it, directory)
+            for prefix in (path, *(f"{parent}/" for parent in parent_paths(path) if parent != directory))
+            if prefix != "/" and is_within(prefix, directory)
         )
-        return next((it for it in verdicts if it is not None), False)
+        return next((verdict for verdict in verdicts if verdict is not None), False)
 
     return is_ignored

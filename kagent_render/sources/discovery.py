@@ -112,13 +112,17 @@ def discover_sources(
     listing = list_source_files(reader, config)
     find_chart = Checkout(reader).find_chart
     templates = {path: chart for path in listing.paths if (chart := find_chart(path)) is not None}
-    files = dict(_parse_files(reader, (it for it in listing.paths if it not in templates), lookup_cached))
+    files = dict(
+        _parse_files(reader, (path for path in listing.paths if path not in templates), lookup_cached)
+    )
     entrypoints: list[EntryPoint] = []
     diagnostics: list[Diagnostic] = []
     claimed: set[str] = set()
     missing_paths: list[Diagnostic] = []
     kustomizations = listing.kustomizations.paths
-    may_build = config.entrypoints or kustomizations or any(it.mentions_deployer for it in files.values())
+    may_build = (
+        config.entrypoints or kustomizations or any(parsed.mentions_deployer for parsed in files.values())
+    )
     # Manifests from standard input have already been built.
     if may_build and not isinstance(reader, ExplicitFiles):
         from kagent_render.sources.selection import build_project  # most projects do not need it
@@ -128,11 +132,15 @@ def discover_sources(
         )
         diagnostics += check_not_deployed(entrypoints)
     direct = [parsed for path, parsed in files.items() if path not in claimed]
-    documents = [with_default_namespace(it, config.namespace) for parsed in direct for it in parsed.documents]
+    documents = [
+        with_default_namespace(document, config.namespace)
+        for parsed in direct
+        for document in parsed.documents
+    ]
     documents += merge_entrypoints(checkout, entrypoints, config.namespace)
-    documents.sort(key=lambda it: it.path)
+    documents.sort(key=lambda document: document.path)
     charts = _report_charts(reader, {path: chart for path, chart in templates.items() if path not in claimed})
-    diagnostics += (*(it for parsed in direct for it in parsed.diagnostics), *charts.values())
+    diagnostics += (*(problem for parsed in direct for problem in parsed.diagnostics), *charts.values())
     return Sources(
         tuple(documents),
         tuple(dict.fromkeys((*listing.diagnostics, *diagnostics))),
@@ -155,21 +163,38 @@ class Services:
 
     def find_service(self, name: str, namespace: str | None) -> Document | None:
         """Return a Service by name. A Service without a namespace is assumed to be in `namespace`."""
-        named = [it for it in self._documents if it.ref.name == name]
-        found = next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
+        named = [document for document in self._documents if document.ref.name == name]
+        found = next(
+            (
+                document
+                for scope in (namespace, None)
+                for document in named
+                if document.ref.namespace == scope
+            ),
+            None,
+        )
         return found and with_default_namespace(found, namespace)
 
     @cached_property
     def _documents(self) -> list[Document]:
         checkout, paths = self._checkout, {*self._reader.files().paths}
-        paths.update(self._reader.files(EXTERNAL_DIRECTORY).paths, *(it.inputs for it in self._entrypoints))
+        paths.update(
+            self._reader.files(EXTERNAL_DIRECTORY).paths, *(entry.inputs for entry in self._entrypoints)
+        )
         manifests = (
-            it for it in sorted(map(checkout.to_repository, paths)) if it.endswith(MANIFEST_SUFFIXES)
+            path for path in sorted(map(checkout.to_repository, paths)) if path.endswith(MANIFEST_SUFFIXES)
         )
         found = (
-            it for path in manifests if b"Service" in checkout.peek(path) for it in checkout.documents(path)
+            document
+            for path in manifests
+            if b"Service" in checkout.peek(path)
+            for document in checkout.documents(path)
         )
-        return [it for it in found if (it.ref.api_version, it.ref.kind) == ("v1", "Service")]
+        return [
+            document
+            for document in found
+            if (document.ref.api_version, document.ref.kind) == ("v1", "Service")
+        ]
 
 
 def _parse_files(
@@ -187,9 +212,9 @@ def _parse_files(
 
 
 def _find_uncacheable(files: Mapping[str, ParsedFile], documents: Iterable[Document]) -> frozenset[str]:
-    written = {it for parsed in files.values() for it in parsed.documents}
+    written = {document for parsed in files.values() for document in parsed.documents}
     invalid = (path for path, parsed in files.items() if parsed.diagnostics)
-    return frozenset((*invalid, *(it.path for it in written.symmetric_difference(documents))))
+    return frozenset((*invalid, *(document.path for document in written.symmetric_difference(documents))))
 
 
 def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Diagnostic]:
@@ -267,10 +292,10 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
     skipped += reader.absent() if isinstance(reader, WorkTree) else ()
     diagnostics += [
         describe_unreadable(
-            it.path, it.reason.value, _SKIP_HINTS[it.reason], fatal=it.reason is SkipReason.SPARSE
+            entry.path, entry.reason.value, _SKIP_HINTS[entry.reason], fatal=entry.reason is SkipReason.SPARSE
         )
-        for it in skipped
-        if it.path == ".kagent" or _may_hide_sources(it, path_filter, is_searched, paths)
+        for entry in skipped
+        if entry.path == ".kagent" or _may_hide_sources(entry, path_filter, is_searched, paths)
     ]
     if any(map(path_filter.excludes, found := list(filter(is_kustomization, in_root)))):
         kustomizations = Kustomizations(reader, (path for path in found if not path_filter.excludes(path)))

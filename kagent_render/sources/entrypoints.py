@@ -82,27 +82,29 @@ class Finder:
     def has_primary(self, path: str) -> bool:
         """Return whether a file has a kagent or kube-agents object, or is invalid and may have one."""
         parsed = self.parse(path)
-        return any(map(is_primary, parsed.documents)) or any(it.is_error for it in parsed.diagnostics)
+        return any(map(is_primary, parsed.documents)) or any(
+            problem.is_error for problem in parsed.diagnostics
+        )
 
     def has_agents(self, plan: BuildPlan) -> bool:
         """Return whether a kustomization includes a kagent or kube-agents object, or a file with errors.
 
         ModelConfigs and MCP servers do not count, because they matter only if an agent uses them.
         """
-        documents = (it for path in plan.resources for it in self.parse(path).documents)
-        return any(is_primary(it) and it.ref.kind not in _DEPENDENCY_KINDS for it in documents) or any(
-            it.is_error for path in plan.resources for it in self.parse(path).diagnostics
-        )
+        documents = (document for path in plan.resources for document in self.parse(path).documents)
+        return any(
+            is_primary(document) and document.ref.kind not in _DEPENDENCY_KINDS for document in documents
+        ) or any(problem.is_error for path in plan.resources for problem in self.parse(path).diagnostics)
 
     def defines(self, plan: BuildPlan, names: set[str]) -> bool:
         """Return whether a kustomization includes or generates a ConfigMap with one of these names."""
-        documents = (it for path in plan.resources for it in self.parse(path).documents)
+        documents = (document for path in plan.resources for document in self.parse(path).documents)
         return bool(names & plan.generated) or any(
-            it.ref.kind == "ConfigMap" and it.ref.name in names for it in documents
+            document.ref.kind == "ConfigMap" and document.ref.name in names for document in documents
         )
 
     def _must_keep(self, plan: BuildPlan) -> bool:
-        return any(self.has_agents(it.plan) for it in self.descend(Candidate(plan.path, plan)))
+        return any(self.has_agents(reached.plan) for reached in self.descend(Candidate(plan.path, plan)))
 
     def candidates(self, path: str) -> list[Candidate]:
         """Return the kustomization, or the Flux and Argo CD objects, that a file defines."""
@@ -119,11 +121,11 @@ class Finder:
         return [
             Candidate(
                 self.checkout.to_repository(document.path),
-                plan_deployer(self._planner, it, self.ignore_rules(it)),
-                it,
+                plan_deployer(self._planner, deployer, self.ignore_rules(deployer)),
+                deployer,
             )
             for document in documents
-            for it in find_deployers(document)
+            for deployer in find_deployers(document)
         ]
 
     def ignore_rules(self, deployer: Deployer) -> Callable[[str], bool]:
@@ -137,31 +139,31 @@ class Finder:
         name = str(get_field(deployer.options, "sourceRef", "name"))
         if name not in self._ignore_rules:
             rules = {
-                str(get_field(it.value, "spec", "ignore") or "")
-                for it in self._git_sources
-                if it.ref.name == name
+                str(get_field(source.value, "spec", "ignore") or "")
+                for source in self._git_sources
+                if source.ref.name == name
             }
-            tests = [load_ignore_rules(self.checkout, self._paths, it) for it in rules or {""}]
-            self._ignore_rules[name] = cache(lambda path: all(it(path) for it in tests))
+            tests = [load_ignore_rules(self.checkout, self._paths, text) for text in rules or {""}]
+            self._ignore_rules[name] = cache(lambda path: all(test(path) for test in tests))
         return self._ignore_rules[name]
 
     def children(self, candidate: Candidate) -> list[Candidate]:
         """Return the Flux and Argo CD objects that `candidate` deploys, read from their source files."""
-        found = (it for path in sorted(candidate.plan.resources) for it in self.candidates(path))
-        return [it for it in found if it.deployer and not self.is_foreign(it)]
+        found = (child for path in sorted(candidate.plan.resources) for child in self.candidates(path))
+        return [child for child in found if child.deployer and not self.is_foreign(child)]
 
     def descend(self, candidate: Candidate) -> list[Candidate]:
         """Return `candidate` and all Flux and Argo CD objects that it deploys, directly or indirectly."""
         found, pending = {candidate: None}, [candidate]
         while pending:
-            new = [it for it in self.children(pending.pop()) if it not in found]
+            new = [child for child in self.children(pending.pop()) if child not in found]
             found.update(dict.fromkeys(new))
             pending += new
         return list(found)
 
     def reach(self, candidate: Candidate) -> set[str]:
         """Return the files read by `candidate` and by the Flux and Argo CD objects that it deploys."""
-        return {path for it in self.descend(candidate) for path in it.plan.inputs}
+        return {path for reached in self.descend(candidate) for path in reached.plan.inputs}
 
     def find_missing_paths(
         self, candidates: Iterable[Candidate]
@@ -170,18 +172,25 @@ class Finder:
 
         The `path` of a Flux or Argo CD object is checked only if the object is known to read this repository.
         """
-        found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
-        origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
-        for it in found:
-            for error, path in it.plan.missing_paths.items():
-                if path != it.path:  # An unreadable kustomization counts only if something includes it.
-                    yield it, error, path
-            directory = posixpath.dirname(it.plan.path)
-            if not it.deployer or it.plan.resources or not directory or "${" in directory:
+        found = dict.fromkeys(reached for candidate in candidates for reached in self.descend(candidate))
+        origins = {
+            candidate.deployer.origin
+            for candidate in found
+            if candidate.deployer and candidate.plan.resources
+        }
+        for candidate in found:
+            for error, path in candidate.plan.missing_paths.items():
+                # An unreadable kustomization counts only if something includes it.
+                if path != candidate.path:
+                    yield candidate, error, path
+            directory = posixpath.dirname(candidate.plan.path)
+            if not candidate.deployer or candidate.plan.resources or not directory or "${" in directory:
                 continue
-            is_bootstrap_source = get_field(it.deployer.options, "sourceRef", "name") == "flux-system"
-            if (is_bootstrap_source or it.deployer.origin in origins) and not self.checkout.files(directory):
-                yield it, self.report_empty_path(it), directory
+            is_bootstrap_source = get_field(candidate.deployer.options, "sourceRef", "name") == "flux-system"
+            if (is_bootstrap_source or candidate.deployer.origin in origins) and not self.checkout.files(
+                directory
+            ):
+                yield candidate, self.report_empty_path(candidate), directory
 
     def report_empty_path(self, candidate: Candidate) -> Diagnostic:
         """Create the error for a Flux or Argo CD object whose `path` has no manifests."""
@@ -190,7 +199,9 @@ class Finder:
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
         """Return the builds that no other build includes. Those that involve Flux or Argo CD come first."""
-        reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
+        reach = {
+            candidate: self.reach(candidate) for candidate in candidates if not self._is_component(candidate)
+        }
 
         def includes(outer: Candidate, inner: Candidate) -> bool:
             if outer.path in reach[inner]:  # If each includes the other, the deployer is the outer one.
@@ -198,15 +209,15 @@ class Finder:
             return True
 
         found = [
-            it
-            for it in reach
-            if not any(it.path in paths and includes(outer, it) for outer, paths in reach.items())
+            inner
+            for inner in reach
+            if not any(inner.path in paths and includes(outer, inner) for outer, paths in reach.items())
         ]
-        return sorted(found, key=lambda it: not (it.deployer or self.children(it)))
+        return sorted(found, key=lambda candidate: not (candidate.deployer or self.children(candidate)))
 
     def _is_component(self, candidate: Candidate) -> bool:
         return not candidate.deployer and any(
-            it.ref.kind == "Component" for it in self.checkout.documents(candidate.path)
+            document.ref.kind == "Component" for document in self.checkout.documents(candidate.path)
         )
 
     def is_foreign(self, candidate: Candidate) -> bool:
@@ -220,13 +231,13 @@ class Finder:
             return False
         if get_field(source, "kind") != "GitRepository":
             return not posixpath.dirname(candidate.plan.path)  # `./` is the root of an OCI artifact or bucket
-        urls = {it.ref.name: str(get_field(it.value, "spec", "url")) for it in self._git_sources}
+        urls = {source.ref.name: str(get_field(source.value, "spec", "url")) for source in self._git_sources}
         own, other = urls.get("flux-system"), urls.get(name)
         return bool(own and other and _identify_repository(own) != _identify_repository(other))
 
     @cached_property
     def _git_sources(self) -> list[Document]:
-        return [it for it in self.search("GitRepository") if it.ref.kind == "GitRepository"]
+        return [document for document in self.search("GitRepository") if document.ref.kind == "GitRepository"]
 
     @cached_property
     def _paths(self) -> list[str]:
@@ -235,7 +246,7 @@ class Finder:
     @cached_property
     def all_candidates(self) -> list[Candidate]:
         """All kustomizations, Flux Kustomizations and Argo CD Applications in the repository."""
-        return [it for path in self.build_files for it in self.candidates(path)]
+        return [candidate for path in self.build_files for candidate in self.candidates(path)]
 
     @cached_property
     def tops(self) -> list[Candidate]:
@@ -246,7 +257,9 @@ class Finder:
     def build_files(self) -> list[str]:
         """All files that may define a kustomization, a Flux or Argo CD object, or a Helm release."""
         return [
-            it for it in self.manifests if is_kustomization(it) or mentions_deployer(self.checkout.peek(it))
+            path
+            for path in self.manifests
+            if is_kustomization(path) or mentions_deployer(self.checkout.peek(path))
         ]
 
     def search(self, word: str) -> Iterator[Document]:
@@ -276,13 +289,15 @@ class Finder:
     def check_application_sets(self, paths: Iterable[str], used: Iterable[str]) -> Iterator[Diagnostic]:
         """Warn about the Argo CD ApplicationSets in `paths` that may deploy one of the files in `used`."""
         directories = {parent or "." for path in used for parent in parent_paths(path)}
-        for document in (it for path in paths for it in self.checkout.documents(path)):
+        for document in (document for path in paths for document in self.checkout.documents(path)):
             fields = walk_fields(document.value) if document.ref.kind == "ApplicationSet" else ()
             templates = (text for field, text in fields if field[-1] == "path")
             patterns = (
-                re.sub(r"{{[^{}]*}}", "*", it) for it in templates if not re.fullmatch(r"{{[^{}]*}}", it)
+                re.sub(r"{{[^{}]*}}", "*", template)
+                for template in templates
+                if not re.fullmatch(r"{{[^{}]*}}", template)
             )
-            if any(fnmatch.filter(directories, posixpath.normpath(it)) for it in patterns):
+            if any(fnmatch.filter(directories, posixpath.normpath(pattern)) for pattern in patterns):
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
@@ -297,5 +312,5 @@ def _identify_repository(url: str) -> str:
 
     The host and Azure DevOps's `_git` segment are ignored, because they differ between SSH and HTTPS URLs.
     """
-    parts = [it for it in re.split("[/:]", url.lower()) if it not in ("", "_git")]
+    parts = [part for part in re.split("[/:]", url.lower()) if part not in ("", "_git")]
     return "/".join(parts[-2:]).removesuffix(".git")

@@ -275,8 +275,8 @@ class ChartBuild:
 
 def _require_same(first: list[Document], second: list[Document]) -> None:
     """Reject a chart whose agents differ between two builds, because their locks would always be stale."""
-    used, values = find_config_map_names(first), {it.ref: it.value for it in second}
-    for document in {it.ref: it for it in first}.values():
+    used, values = find_config_map_names(first), {document.ref: document.value for document in second}
+    for document in {rendered.ref: rendered for rendered in first}.values():
         again = values.get(document.ref, {})
         differs = any(document.value.get(key) != again.get(key) for key in ("spec", "data"))
         if differs and (is_primary(document) or document.ref.name in used):

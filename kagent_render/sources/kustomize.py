@@ -176,7 +176,11 @@ class Planner:
     def _read(self, plan: BuildPlan) -> Document | None:
         name, line, column = self.checkout.to_project(plan.path), 1, 1
         try:
-            parsed = [it for it in read_yaml(self.checkout.read(plan.path), strict=False) if it.value]
+            parsed = [
+                document
+                for document in read_yaml(self.checkout.read(plan.path), strict=False)
+                if document.value
+            ]
             if not parsed or isinstance(parsed[0].value, dict):
                 return Document(name, parsed[0].value, parsed[0].locator) if parsed else None
             message = "a kustomization must be a YAML mapping"
@@ -355,10 +359,10 @@ class _Scanner:
 
     def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
         """Add the files that a patch, a generator or a built-in plugin reads."""
-        paths = [it for it in _select(options, "paths") if not _parse_inline(it)]
+        paths = [path for path in _select(options, "paths") if not _parse_inline(path)]
         for name in (*_select(options, "path"), *paths):
             self._plan.patches += self._add_file(at, name)
-        files = [str(it).split("=", 1)[-1] for it in _select(options, "files")]
+        files = [str(source).split("=", 1)[-1] for source in _select(options, "files")]
         for name in (*files, *_select(options, "env"), *_select(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
             paths = self._add_file(at, name, optional=secret)
@@ -372,7 +376,7 @@ class _Scanner:
             self._scan_replacement(at, replacement)
 
     def _scan_replacement(self, at: FieldPath, entry: object) -> None:
-        for path in (it for name in _select(entry, "path") for it in self._add_file(at, name)):
+        for path in (path for name in _select(entry, "path") for path in self._add_file(at, name)):
             self._plan.rewritten[path] = _parse(self._checkout.peek(path))
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
@@ -396,7 +400,9 @@ class _Scanner:
         if not self._checkout.exists(path):
             if (included := self._plan_directory(at, path)) is None:
                 return []
-            fields = {key for values in included.rewritten.values() for it in values for key in _keys(it)}
+            fields = {
+                key for values in included.rewritten.values() for value in values for key in _keys(value)
+            }
             if fields - set(_INERT_FIELDS):
                 message = "kagent-render cannot load plugin configurations that a kustomization modifies"
                 self._reject(at, message, "list the configuration files directly")
@@ -419,14 +425,14 @@ def _select(value: Any, *keys: str) -> list[Any]:
     """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists."""
     found = [value]
     for key in keys:
-        children = (it[name] for it in found for name in _keys(it) if name.casefold() == key)
+        children = (mapping[name] for mapping in found for name in _keys(mapping) if name.casefold() == key)
         found = [item for child in children for item in as_list(child) or [child] if item]
     return found
 
 
 def _parse(data: bytes) -> list[Any]:
     try:
-        return [it.value for it in read_yaml(data) if it.value is not None]
+        return [document.value for document in read_yaml(data) if document.value is not None]
     except YAMLInvalidError:
         return []
 
@@ -439,13 +445,13 @@ def _parse_inline(entry: object) -> list[Any]:
     """
     if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
         return []
-    return [it for it in _parse(entry.encode()) if isinstance(it, dict | list)]
+    return [value for value in _parse(entry.encode()) if isinstance(value, dict | list)]
 
 
 def _normalize_inline(entry: object) -> object:
     """Rewrite an inline plugin configuration without YAML features that parsers disagree on, such as `<<`."""
     try:
-        return "".join(f"---\n{dump_yaml(it)}" for it in _parse_inline(entry)) or entry
+        return "".join(f"---\n{dump_yaml(value)}" for value in _parse_inline(entry)) or entry
     except CanonicalFormError:
         return {}  # This is reported as an invalid entry.
 
@@ -485,19 +491,21 @@ class KustomizeBuild:
         with suppress(BuildError):
             names = self._cache(
                 files,
-                lambda: [it[1] if it else "" for it in map(_ORIGIN.search, self._run(files))],
+                lambda: [match[1] if match else "" for match in map(_ORIGIN.search, self._run(files))],
                 "origins",
             )
-            paths = [resolve_path(posixpath.dirname(plan.path), it) or "" for it in names]
+            paths = [resolve_path(posixpath.dirname(plan.path), name) or "" for name in names]
             if len(paths) == len(self.texts):
-                return [it if it in plan.inputs else "" for it in paths]
+                return [path if path in plan.inputs else "" for path in paths]
         return [""] * len(self.texts)
 
     def _read_files(self, rewritten: Mapping[str, list[Any]]) -> dict[str, bytes]:
         paths = filter(self._checkout.exists, self._plan.inputs)
         try:
             files = {path: _read_input(self._checkout, self._plan, path) for path in paths}
-            return files | {path: "---\n".join(map(dump_yaml, it)).encode() for path, it in rewritten.items()}
+            return files | {
+                path: "---\n".join(map(dump_yaml, values)).encode() for path, values in rewritten.items()
+            }
         except (ReadError, CanonicalFormError) as error:
             hint = "correct the kustomization or the file that it names"
             raise BuildError(
@@ -515,7 +523,7 @@ class KustomizeBuild:
     def _run_checked(self) -> list[str]:
         """Run kustomize, and fail if it copied a Secret's value into an object that the renderer compiles."""
         texts, plan = self._run(self._files), self._plan
-        rewritten = {path: list(map(blank_value, it)) for path, it in plan.rewritten.items()}
+        rewritten = {path: list(map(blank_value, values)) for path, values in plan.rewritten.items()}
         files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
         for path, data in files.items():
             if path in plan.secret_files:
@@ -529,11 +537,13 @@ class KustomizeBuild:
                     errors="surrogateescape"
                 )
         for index in list(find_copies(texts, self._run(files))) if files != self._files else ():
-            for it in parse_built(texts[index], self._position.path):
-                if it.ref.kind != "Secret" and (
-                    is_input(it) or mentions_deployer(it.ref.api_version.encode())
+            for document in parse_built(texts[index], self._position.path):
+                if document.ref.kind != "Secret" and (
+                    is_input(document) or mentions_deployer(document.ref.api_version.encode())
                 ):
-                    message = f"this build copies the value of a Secret into a {sanitize_text(it.ref.kind)}"
+                    message = (
+                        f"this build copies the value of a Secret into a {sanitize_text(document.ref.kind)}"
+                    )
                     hint = "refer to the Secret by name, or take the value from a ConfigMap"
                     raise BuildError(
                         build_diagnostic(Reason.BUILD_UNSUPPORTED, self._position, message, hint)
@@ -555,10 +565,10 @@ def check_images(
 ) -> Iterator[Diagnostic]:
     """Warn if a kustomization's `images` entry names a kagent object's image but has no effect."""
     entries = [
-        (path, it)
+        (path, image)
         for path, values in plan.rewritten.items()
         for each in values
-        for it in _select(each, "images")
+        for image in _select(each, "images")
     ]
     images = [
         (document, at, text)
@@ -567,18 +577,19 @@ def check_images(
         if at[-1] == "image"
     ]
     for path, entry in entries:
-        name, tag, digest = (get_field(entry, it) for it in ("name", "newTag", "digest"))
+        name, tag, digest = (get_field(entry, key) for key in ("name", "newTag", "digest"))
         result = re.escape(str(get_field(entry, "newName") or name))
         result += f"(:\\S*)?@{re.escape(str(digest))}" if digest else f":{re.escape(str(tag))}" if tag else ""
         for document, at, text in images:
             if re.match(rf"{re.escape(str(name))}([:@]|$)", text) and not any(
-                re.search(f"image: {result}", it) for it in texts
+                re.search(f"image: {result}", text) for text in texts
             ):
                 message = f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`"
                 field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
                 hint = f"put `images: [{field_spec}]` in a file, and list that file in `configurations`"
                 written = next(
-                    (it.position(("images",)) for it in checkout.documents(path)), document.position(at)
+                    (kustomization.position(("images",)) for kustomization in checkout.documents(path)),
+                    document.position(at),
                 )
                 yield replace(
                     build_diagnostic(Reason.FIELD_IGNORED, written, message, hint), severity=Severity.WARNING

@@ -59,7 +59,9 @@ class Kustomizations:
             for found in self._read(path)
             if isinstance(found.value, dict)
         }
-        self._by_directory |= {f"{it.path} {it.value['metadata']}": it for it in deployers}
+        self._by_directory |= {
+            f"{deployer.path} {deployer.value['metadata']}": deployer for deployer in deployers
+        }
         # A selector may match through a label that any kustomization adds.
         self._labels = {
             key
@@ -85,7 +87,7 @@ class Kustomizations:
         for each in self._by_directory.values():
             entries = [*as_list(each.value.get("patches")), *as_list(each.value.get("patchesJson6902"))]
             names = [
-                *(get_field(it, "path") for it in entries),
+                *(get_field(entry, "path") for entry in entries),
                 *as_list(each.value.get("patchesStrategicMerge")),
             ]
             patches.update(_resolve(each, name) for name in names if isinstance(name, str))
@@ -117,11 +119,13 @@ class Kustomizations:
         self, objects: Mapping[str, Sequence[Document]]
     ) -> Iterator[tuple[str, Document, str, Document]]:
         for directory in self._by_directory:
-            reached = [it for path in self._reach(directory, _INCLUDE_FIELDS) for it in objects.get(path, ())]
+            reached = [
+                item for path in self._reach(directory, _INCLUDE_FIELDS) for item in objects.get(path, ())
+            ]
             # A Component transforms the resources of the kustomization that includes it.
             for each in filter(None, map(self._by_directory.get, self._reach(directory, ("components",)))):
                 for field in each.value:
-                    if changed := next((it for it in reached if self._changes(each, field, it)), None):
+                    if changed := next((item for item in reached if self._changes(each, field, item)), None):
                         yield directory, each, field, changed
 
     def _reach(self, directory: str, fields: Sequence[str]) -> list[str]:
@@ -152,18 +156,25 @@ class Kustomizations:
             case "images":
                 changes = any(get_field(entry, "name") in _container_images(item) for entry in entries)
             case "configmapgenerator":
-                changes = ref.kind == "ConfigMap" and any(get_field(it, "name") == ref.name for it in entries)
+                changes = ref.kind == "ConfigMap" and any(
+                    get_field(entry, "name") == ref.name for entry in entries
+                )
             case "patches" | "patchesjson6902" | "patchesstrategicmerge":
                 changes = any(self._patches(kustomization, entry, item) for entry in entries)
             case "replacements":
                 loaded = (self._load(kustomization, get_field(entry, "path")) or [entry] for entry in entries)
                 targets = (
-                    target for group in loaded for it in group for target in as_list(get_field(it, "targets"))
+                    target
+                    for group in loaded
+                    for replacement in group
+                    for target in as_list(get_field(replacement, "targets"))
                 )
                 changes = any(_selects(get_field(target, "select"), item, self._labels) for target in targets)
             case "transformers":
-                configs = (it for entry in entries for it in self._load(kustomization, entry) or [None])
-                changes = any(_selects(get_field(it, "target"), item, self._labels) for it in configs)
+                configs = (
+                    config for entry in entries for config in self._load(kustomization, entry) or [None]
+                )
+                changes = any(_selects(get_field(config, "target"), item, self._labels) for config in configs)
             case _:
                 changes = False
         return changes
@@ -183,9 +194,12 @@ class Kustomizations:
             return []
         key = kustomization.path, entry
         if key not in self._loaded:
-            values = (it.value for it in self._read(_resolve(kustomization, entry)) or _parse(entry.encode()))
+            values = (
+                document.value
+                for document in self._read(_resolve(kustomization, entry)) or _parse(entry.encode())
+            )
             self._loaded[key] = [
-                it for value in values for it in as_list(get_field(value, "items") or value) or [value]
+                item for value in values for item in as_list(get_field(value, "items") or value) or [value]
             ]
         return self._loaded[key]
 
@@ -242,7 +256,10 @@ def _container_images(item: Document) -> list[str]:
 
     Each image is listed in full, without its digest, and without its tag.
     """
-    images = [str(get_field(it, "image")) for it in as_list(get_field(item.value, "spec", "containers"))]
+    images = [
+        str(get_field(container, "image"))
+        for container in as_list(get_field(item.value, "spec", "containers"))
+    ]
     tagged = [image.partition("@")[0] for image in images]
     return [*images, *tagged, *(image.rpartition(":")[0] for image in tagged)]
 

@@ -100,7 +100,9 @@ def _visible_text(data: bytes) -> bytes:
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data += data.decode("utf-16", errors="replace").encode()  # keep the original, which may be UTF-32
     data = data.replace(b"\0", b"")
-    return _ESCAPE.sub(lambda it: bytes.fromhex((it[1] or b"").decode()), data) if b"\\" in data else data
+    return (
+        _ESCAPE.sub(lambda match: bytes.fromhex((match[1] or b"").decode()), data) if b"\\" in data else data
+    )
 
 
 def _mentions(data: bytes, words: Sequence[bytes]) -> bool:

@@ -203,13 +203,13 @@ def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
 
         # Unlike `Index`, `read_index` accepts sparse and split indexes. A split index names its shared part.
         shared = [
-            it.read_bytes()
-            for it in index.parent.glob("sharedindex.*")
-            if bytes.fromhex(it.suffix[1:]) in data
+            file.read_bytes()
+            for file in index.parent.glob("sharedindex.*")
+            if bytes.fromhex(file.suffix[1:]) in data
         ]
         hashes = open_repository(repository).object_format
         entries = [
-            it for part in (data, *shared) for it in read_index(io.BytesIO(part), object_format=hashes)
+            entry for part in (data, *shared) for entry in read_index(io.BytesIO(part), object_format=hashes)
         ]
     except Exception:
         # A working tree is usable without a valid index, and dulwich's errors share no base class.

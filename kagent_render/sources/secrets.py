@@ -34,7 +34,9 @@ def _blank_document(text: str) -> str:
         return text
     try:
         values = list(yaml.load_all(text, yaml.CSafeLoader))
-        if not any(contains_secret(it) or as_mapping(it).get("kind") == "SecretGenerator" for it in values):
+        if not any(
+            contains_secret(value) or as_mapping(value).get("kind") == "SecretGenerator" for value in values
+        ):
             return text
         return yaml.dump_all(map(blank_value, values), Dumper=yaml.CSafeDumper)
     except (yaml.YAMLError, ValueError, RecursionError):
@@ -53,9 +55,9 @@ def blank_value(value: Any, *, is_generator: bool = False) -> Any:
         elif kind == "Secret" and isinstance(item, dict):  # Its annotations may repeat its values.
             result[key] = {**item, "annotations": {}}
         elif name == "literals" and (is_generator or kind == "SecretGenerator"):
-            result[key] = [f"{str(it).partition('=')[0]}={_BLANK}" for it in as_list(item)]
+            result[key] = [f"{str(literal).partition('=')[0]}={_BLANK}" for literal in as_list(item)]
         elif isinstance(item, list):
-            result[key] = [blank_value(it, is_generator=name == "secretgenerator") for it in item]
+            result[key] = [blank_value(element, is_generator=name == "secretgenerator") for element in item]
         elif name == "patch":
             result[key] = blank_value(item)
     return result
@@ -76,5 +78,5 @@ def without_comments(text: str) -> str:
 
 def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
     """Yield the index of each object in `real` that changes when built with dummy Secrets (`blanked`)."""
-    known = {NAME_HASH.sub("", blank_secrets(it)) for it in blanked}
-    return (index for index, it in enumerate(real) if NAME_HASH.sub("", blank_secrets(it)) not in known)
+    known = {NAME_HASH.sub("", blank_secrets(text)) for text in blanked}
+    return (index for index, text in enumerate(real) if NAME_HASH.sub("", blank_secrets(text)) not in known)

@@ -44,7 +44,7 @@ def build_project(
         errors for `Sources.missing_paths`.
     """
     project = _ProjectBuild(
-        checkout, config, {checkout.to_repository(path): it for path, it in files.items()}
+        checkout, config, {checkout.to_repository(path): parsed for path, parsed in files.items()}
     )
     claimed = project.run([checkout.to_repository(path) for path in kustomizations])
     builder = project.builder
@@ -74,17 +74,21 @@ class _ProjectBuild:
     def run(self, kustomizations: Sequence[str]) -> set[str]:
         """Build the entry points, and return the files that belong to kustomize, Helm, Flux or Argo CD."""
         finder, builder = self._finder, self.builder
-        deployer_files = [path for path, it in self._files.items() if it.mentions_deployer]
-        found = [it for path in (*deployer_files, *kustomizations) for it in finder.candidates(path)]
-        found = [it for it in found if not finder.is_foreign(it)]
+        deployer_files = [path for path, parsed in self._files.items() if parsed.mentions_deployer]
+        found = [
+            candidate for path in (*deployer_files, *kustomizations) for candidate in finder.candidates(path)
+        ]
+        found = [candidate for candidate in found if not finder.is_foreign(candidate)]
         relevant = list(filter(builder.leads_to_input, found))
         if self._config.entrypoints is None:
             peers = finder.outermost(found) if deployer_files else []
             for candidate in finder.outermost(relevant):
                 if candidate.deployer or not self._is_built(candidate.path):
                     builder.add(candidate, peers)
-            builder.diagnostics += self._report_unrelated(it for it in found if it not in relevant)
-            used = [*(it.path for it in relevant), *filter(finder.has_primary, self._files)]
+            builder.diagnostics += self._report_unrelated(
+                candidate for candidate in found if candidate not in relevant
+            )
+            used = [*(candidate.path for candidate in relevant), *filter(finder.has_primary, self._files)]
             builder.diagnostics += finder.check_application_sets(deployer_files, used)
         for index, entry in enumerate(self._config.entrypoints or ()):
             try:
@@ -92,7 +96,9 @@ class _ProjectBuild:
             except BuildError as error:
                 builder.diagnostics += error.diagnostics
         builder.diagnostics += check_releases(self._checkout, deployer_files, builder.entrypoints)
-        unbuilt = {path for it in relevant for path in it.plan.resources if not self._is_built(path)}
+        unbuilt = {
+            path for candidate in relevant for path in candidate.plan.resources if not self._is_built(path)
+        }
         builder.diagnostics += self._report_unbuilt(unbuilt)
         claimed = unbuilt | builder.consumed
         self._check_missing_paths(found if self._config.entrypoints is None else self._listed, claimed)
@@ -101,16 +107,16 @@ class _ProjectBuild:
     def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
         """Report each missing path that probably held agents. Add the others to `missing_paths`."""
         diagnostics = self.builder.diagnostics
-        unclaimed = [it for it in self._files.keys() - claimed if self._finder.has_primary(it)]
+        unclaimed = [path for path in self._files.keys() - claimed if self._finder.has_primary(path)]
         for candidate, error, path in self._finder.find_missing_paths(candidates):
             if error in diagnostics or (error.source and self._filter.excludes(error.source.path)):
                 continue
-            skipped = [as_skipped(error, it) for it in (Severity.WARNING, Severity.INFO)]
+            skipped = [as_skipped(error, severity) for severity in (Severity.WARNING, Severity.INFO)]
             if self._has_lost_agents(candidate, path, unclaimed):
-                diagnostics[:] = [*(it for it in diagnostics if it not in skipped), error]
+                diagnostics[:] = [*(problem for problem in diagnostics if problem not in skipped), error]
                 continue
             self.missing_paths.append(error)
-            if not any(it in diagnostics for it in skipped):
+            if not any(variant in diagnostics for variant in skipped):
                 diagnostics.append(skipped[-1])
 
     def _has_lost_agents(self, candidate: Candidate, missing: str, unclaimed: Iterable[str]) -> bool:
@@ -123,16 +129,17 @@ class _ProjectBuild:
             return False
         is_file = missing.endswith(MANIFEST_SUFFIXES)
         if any(
-            posixpath.dirname(it) == (posixpath.dirname(missing) if is_file else missing) for it in unclaimed
+            posixpath.dirname(path) == (posixpath.dirname(missing) if is_file else missing)
+            for path in unclaimed
         ):
             return True
         # A deployer's file may also hold other deployers, so only its own settings are searched.
-        files = (it for it in plan.patches if not deployer or it != candidate.path)
-        patches = [self._checkout.peek(it).decode(errors="replace") for it in files]
+        files = (path for path in plan.patches if not deployer or path != candidate.path)
+        patches = [self._checkout.peek(path).decode(errors="replace") for path in files]
         patches.append(repr(deployer.edits) if deployer else "")
-        return not any(self._finder.has_agents(it.plan) for it in self._finder.descend(candidate)) and (
-            any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps)
-        )
+        return not any(
+            self._finder.has_agents(reached.plan) for reached in self._finder.descend(candidate)
+        ) and (any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps))
 
     def _is_built(self, path: str) -> bool:
         return path in self.builder.consumed
@@ -143,7 +150,11 @@ class _ProjectBuild:
         The rendered output is always left out. So are nested projects, unless `spec.entrypoints` is set.
         """
         root = self._checkout.root
-        directories = (it for it in (path, *parent_paths(path)) if it != root and is_within(it, root))
+        directories = (
+            directory
+            for directory in (path, *parent_paths(path))
+            if directory != root and is_within(directory, root)
+        )
         return is_within(path, self._output) or (
             self._config.entrypoints is None
             and path not in self._files
@@ -151,13 +162,15 @@ class _ProjectBuild:
         )
 
     def _is_relevant(self, plan: BuildPlan) -> bool:
-        return any(self._is_selected(it) and self._finder.has_primary(it) for it in plan.resources) or (
+        return any(self._is_selected(path) and self._finder.has_primary(path) for path in plan.resources) or (
             self._finder.defines(plan, self._config_maps)
         )
 
     @cached_property
     def _config_maps(self) -> set[str]:
-        return find_config_map_names(it for parsed in self._files.values() for it in parsed.documents)
+        return find_config_map_names(
+            document for parsed in self._files.values() for document in parsed.documents
+        )
 
     def _is_selected(self, path: str) -> bool:
         """Return whether `spec.sources` allows a file that a kustomization lists, whatever its extension."""
@@ -183,7 +196,9 @@ class _ProjectBuild:
         file = self._checkout.find_kustomization(path) or path
         candidates = self._finder.candidates(file) if self._checkout.exists(file) else []
         candidates = [
-            it for it in candidates if entry.kind == (it.deployer.kind if it.deployer else "kustomize")
+            candidate
+            for candidate in candidates
+            if entry.kind == (candidate.deployer.kind if candidate.deployer else "kustomize")
         ]
         if not candidates:
             message = f"there is no {_NOUNS[entry.kind]} at `{entry.path}`"
@@ -198,12 +213,12 @@ class _ProjectBuild:
     def _report_unrelated(self, candidates: Iterable[Candidate]) -> Iterator[Diagnostic]:
         """Report broken kustomizations that the project does not use. Warn only if they may hide agents."""
         is_empty = not self.builder.entrypoints and not any(map(self._finder.has_primary, self._files))
-        for it in candidates:
-            if it.plan.errors and not it.deployer and not self._is_built(it.path):
+        for candidate in candidates:
+            if candidate.plan.errors and not candidate.deployer and not self._is_built(candidate.path):
                 suspect = is_empty or any(
-                    mentions_primary_group(self._checkout.peek(path)) for path in it.plan.patches
+                    mentions_primary_group(self._checkout.peek(path)) for path in candidate.plan.patches
                 )
-                yield as_skipped(it.plan.errors[0], Severity.WARNING if suspect else Severity.INFO)
+                yield as_skipped(candidate.plan.errors[0], Severity.WARNING if suspect else Severity.INFO)
 
     def _report_unbuilt(self, paths: set[str]) -> Iterator[Diagnostic]:
         for path in sorted(paths & self._files.keys()):

@@ -30,13 +30,15 @@ def may_select(target: object, written: Document, builds: Sequence[Document]) ->
         "version": {ref.api_version.rpartition("/")[2]},
         "apiVersion": {ref.api_version},
         "kind": {ref.kind},
-        "name": {name for it in documents for name in _list_names(ref.name or "", it.ref.name or "")},
-        "namespace": {it.ref.namespace or "default" for it in documents},
+        "name": {
+            name for document in documents for name in _list_names(ref.name or "", document.ref.name or "")
+        },
+        "namespace": {document.ref.namespace or "default" for document in documents},
     }
     if not all(_may_match(str(get_field(target, key) or ".*"), texts) for key, texts in values.items()):
         return False
     return all(
-        any(_may_satisfy(requirement, get_field(it.value, "metadata", block)) for it in documents)
+        any(_may_satisfy(requirement, get_field(document.value, "metadata", block)) for document in documents)
         for key, block in (("labelSelector", "labels"), ("annotationSelector", "annotations"))
         for requirement in re.findall(r"(?:\([^()]*\)|[^,])+", str(get_field(target, key) or ""))
     )
@@ -55,11 +57,13 @@ def _may_match(pattern: str, texts: Collection[str]) -> bool:
     # Assume a match if Python cannot safely evaluate the pattern. Unlike Go, it has no POSIX character
     # classes and can take exponential time on complex patterns.
     alternatives = [pattern] if "(" in pattern else pattern.split("|")
-    is_complex = any(len(re.findall(r"[*+?{(]", it)) > _MAX_OPERATORS for it in alternatives)
+    is_complex = any(
+        len(re.findall(r"[*+?{(]", alternative)) > _MAX_OPERATORS for alternative in alternatives
+    )
     if is_complex or re.search(r"\)[*+{]|\[[\[:]", pattern) or pattern in texts:
         return True
     try:
-        return any(re.fullmatch(pattern, it) for it in texts)
+        return any(re.fullmatch(pattern, text) for text in texts)
     except (re.error, OverflowError):
         return True
 
@@ -73,5 +77,5 @@ def _may_satisfy(requirement: str, labels: object) -> bool:
     value = get_field(labels, key)
     if not operator:
         return (value is None) == bool(absent)
-    is_listed = value in [it.strip("() ") for it in values.split(",")]
+    is_listed = value in [listed.strip("() ") for listed in values.split(",")]
     return not is_listed if operator in ("!=", " notin") else is_listed

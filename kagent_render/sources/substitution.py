@@ -67,7 +67,7 @@ class Variables:
     @property
     def invalid_names(self) -> list[str]:
         """The variables whose names make Flux reject the whole Kustomization."""
-        return [it for it in self.values if not _NAME.fullmatch(it)]
+        return [name for name in self.values if not _NAME.fullmatch(name)]
 
     def define(self, name: str, value: object) -> None:
         """Set a variable, overriding all earlier sources."""
@@ -77,7 +77,9 @@ class Variables:
 
     def applies_to(self, document: Document) -> bool:
         """Return whether Flux substitutes variables in an object. Without any variables, it does not."""
-        settings = (get_field(document.value, "metadata", it, _OPT_OUT) for it in ("labels", "annotations"))
+        settings = (
+            get_field(document.value, "metadata", block, _OPT_OUT) for block in ("labels", "annotations")
+        )
         return bool(self.values or self.unknown or self.always) and "disabled" not in settings
 
     def substitute(self, text: str) -> str:
@@ -98,7 +100,7 @@ class Variables:
             )
         if default and not length:
             return value or _EXPRESSION.sub(
-                lambda it: it[0] if it[0] == "$$" else self._evaluate(it), default[1]
+                lambda nested: nested[0] if nested[0] == "$$" else self._evaluate(nested), default[1]
             )
         if value is None:
             self.undefined.add(problem := f"the variable `{name}` is not defined")
@@ -169,9 +171,9 @@ def list_variables(text: str) -> set[str]:
 def mark_emptied(before: Any, after: Any) -> Any:
     """Return `after`, with an error placeholder in each string field that substitution turned into null."""
     if isinstance(after, dict):
-        return {key: mark_emptied(get_field(before, key), it) for key, it in after.items()}
+        return {key: mark_emptied(get_field(before, key), value) for key, value in after.items()}
     if isinstance(after, list):
-        return [mark_emptied(get_field(before, index), it) for index, it in enumerate(after)]
+        return [mark_emptied(get_field(before, index), value) for index, value in enumerate(after)]
     is_emptied = after is None and isinstance(before, str)
     return (
         _mark("an empty variable makes this field null, which the API server rejects")

@@ -112,7 +112,7 @@ class Pin:
         if self.field[-1] == "versionId":
             bucket, key, endpoint, region = map(self._sibling, ("bucket", "key", "endpoint", "region"))
             return S3Source(bucket, key, "", endpoint or None, region or None)
-        comments = (REF_COMMENT.search(it.rest_of_line) for it in self.occurrences)
+        comments = (REF_COMMENT.search(occurrence.rest_of_line) for occurrence in self.occurrences)
         ref = next((match[1] for match in comments if match), None) if self.version else self.value
         return GitSource(self._sibling("url"), ref) if ref else None
 
@@ -191,13 +191,15 @@ class _OccurrenceFinder:
         # other environments.
         trace = document.locator
         patches = list(trace.find_patches(field, value)) if isinstance(trace, SourceTrace) else []
-        if found := [it for at in patches or [document.position(field)] for it in self._at(at, value)]:
+        if found := [place for at in patches or [document.position(field)] for place in self._at(at, value)]:
             return found
         # The value comes from a YAML anchor, a Flux variable or Helm values. Only a digest or an image
         # name is distinctive enough to search for; a branch such as `main` is not.
         inputs = {document.path, *self._inputs.get(document.entrypoint or "", ())}
-        texts = [it for it in (value, value.partition("@")[2]) if re.search(r":|\S{16}", it)]
-        places = tuple(it for path in sorted(inputs) for text in texts for it in self._search(path, text))
+        texts = [text for text in (value, value.partition("@")[2]) if re.search(r":|\S{16}", text)]
+        places = tuple(
+            place for path in sorted(inputs) for text in texts for place in self._search(path, text)
+        )
         return self._select_used(places, document, field)
 
     def _select_used(
@@ -213,12 +215,16 @@ class _OccurrenceFinder:
         markers = {place: f"xpin{number}x" for number, place in enumerate(places)}
         if places not in self._marked:
             texts: dict[str, str] = {}
-            for place in sorted(places, key=lambda it: it.end, reverse=True):
+            for place in sorted(places, key=lambda occurrence: occurrence.end, reverse=True):
                 text = texts.get(place.path, place.text)
                 texts[place.path] = text[: place.end] + markers[place] + text[place.end :]
             self._marked[places] = list(self._rebuild(texts))
-        values = [str(get_field(it.value, *field)) for it in self._marked[places] if it.ref == document.ref]
-        return [place for place in places if any(markers[place] in it for it in values)]
+        values = [
+            str(get_field(marked.value, *field))
+            for marked in self._marked[places]
+            if marked.ref == document.ref
+        ]
+        return [place for place in places if any(markers[place] in value for value in values)]
 
     def _at(self, position: SourcePosition, value: str) -> Iterator[Occurrence]:
         text = self._read(position.path)

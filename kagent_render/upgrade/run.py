@@ -99,15 +99,17 @@ def upgrade_projects(
         plans = [_plan(root, options, progress) for root in roots]
         if any(planned.plan is None for planned in plans):
             return replace(found, reports=plans)
-        stores = vendor_roots([it for it in roots if it.files.exists(INDEX_PATH)], options, progress)
+        stores = vendor_roots([root for root in roots if root.files.exists(INDEX_PATH)], options, progress)
         if not all(store.written for store in stores):
-            return replace(found, reports=[RootReport(it.root, (), it.diagnostics, ()) for it in stores])
+            return replace(
+                found, reports=[RootReport(store.root, (), store.diagnostics, ()) for store in stores]
+            )
         rollback.pop_all()
     reports = []
     for before, planned in zip(found.reports, plans, strict=True):
         report = write_root(planned, progress)
         # The plan predates the update of the vendored store, so its `StoreDrift` diagnostics are obsolete.
-        current = (it for it in report.diagnostics if it.reason is not Reason.STORE_DRIFT)
+        current = (problem for problem in report.diagnostics if problem.reason is not Reason.STORE_DRIFT)
         reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *current])))
     return UpgradeResult(found.updates, reports, written=True)
 
@@ -122,7 +124,9 @@ def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: 
     for _ in range(_MAX_PASSES):
         edits = list(_build_edits(updates))
         write_edits(edits)
-        rollback.callback(write_edits, [FileEdit(it.path, it.after or b"", it.before) for it in edits])
+        rollback.callback(
+            write_edits, [FileEdit(edit.path, edit.after or b"", edit.before) for edit in edits]
+        )
         updates = [update for update in finder.find().updates if not update.pin.is_in_lock]
         if not updates:
             return
@@ -160,8 +164,8 @@ class _UpdateFinder:
         for root in open_roots(self._options, nested=True):
             with translate_output_errors(root):
                 found = list(self._examine(root))
-            updates += (it for it in found if isinstance(it, Update))
-            problems = deduplicate(it for it in found if isinstance(it, Diagnostic))
+            updates += (result for result in found if isinstance(result, Update))
+            problems = deduplicate(result for result in found if isinstance(result, Diagnostic))
             reports.append(RootReport(root, (), escalate_warnings(problems, strict=self._options.strict), ()))
         result = UpgradeResult(updates, reports)
         if not result.failed and (unknown := sorted(self._names - self._known_names)):
@@ -260,7 +264,7 @@ class _UpdateFinder:
         missing = [origin for origin in origins if (root.directory, origin) not in self._latest]
         self._progress(f"Looking up {plural(len(missing), 'version')}")
         resolver = PinResolver(config)
-        versions = run_parallel([partial(_resolve, resolver, it) for it in missing], self._options.jobs)
+        versions = run_parallel([partial(_resolve, resolver, pin) for pin in missing], self._options.jobs)
         for origin, version in zip(missing, versions, strict=True):
             self._latest[root.directory, origin] = version
 
@@ -305,7 +309,7 @@ def _report_untracked(pin: Pin) -> Diagnostic:
     else:
         message = "the commit was skipped because it has no branch or tag to check for updates"
         hint = "name a branch or tag in a comment after the commit, such as `# main`"
-        if any(it.path.endswith(".json") for it in pin.occurrences):
+        if any(occurrence.path.endswith(".json") for occurrence in pin.occurrences):
             hint = "JSON has no comments, so write the branch or tag in place of the commit"
     return pin.document.diagnostic(
         Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, severity=Severity.WARNING, sensitive=True

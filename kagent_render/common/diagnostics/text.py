@@ -78,7 +78,7 @@ def format_diagnostics(
     `source_line` returns the text at a path and line number. `display_path` converts a path for display.
     `names` defaults to the names of the agents that the diagnostics mention.
     """
-    names = names or AgentNames(it.pair for it in diagnostics if it.pair)
+    names = names or AgentNames(diagnostic.pair for diagnostic in diagnostics if diagnostic.pair)
     others: dict[tuple[Severity, Reason], list[Diagnostic]] = {}
     for diagnostic in diagnostics:
         if not diagnostic.is_error:

@@ -244,7 +244,8 @@ def strip_secret_values(value: Any) -> Any:
             kept[name] = dict.fromkeys(data) if isinstance(data, dict) else None
     if isinstance(items := value.get("items"), list):  # kubectl applies these objects instead of the Secret
         kept["items"] = [
-            strip_secret_values(it) if isinstance(it, dict) and it.get("kind") else None for it in items
+            strip_secret_values(item) if isinstance(item, dict) and item.get("kind") else None
+            for item in items
         ]
     return kept
 

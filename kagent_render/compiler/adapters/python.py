@@ -61,7 +61,9 @@ FORMAT = 1
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
 
-KEY_HEADERS: KeyHeaders = {it.key_variable: it.key_headers for it in PROVIDERS.values() if it.key_variable}
+KEY_HEADERS: KeyHeaders = {
+    provider.key_variable: provider.key_headers for provider in PROVIDERS.values() if provider.key_variable
+}
 
 _GUARDRAIL_FIELDS = ("identifier", "version", "trace")
 

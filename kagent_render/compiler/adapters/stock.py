@@ -55,13 +55,19 @@ class StockAdapter:
         """
         output = python.adapt(bundle, policy, record)
         tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
-        servers = [it for tool in tools for it in credential_env(tool.server, self.CREDENTIAL_PREFIX)]
+        servers = [
+            variable for tool in tools for variable in credential_env(tool.server, self.CREDENTIAL_PREFIX)
+        ]
         if bundle.harness.variant in (Variant.CLAUDE, Variant.CODEX):
             diagnostics = [*_check_claude_or_codex(bundle), *_check_servers(bundle)]
             servers += _claude_variables(bundle)
         else:
             # The python adapter's warnings and its rule for agent names do not apply to kagent's Go runtime.
-            diagnostics = [it for it in output.diagnostics if it.is_error and it.field != "metadata.name"]
+            diagnostics = [
+                problem
+                for problem in output.diagnostics
+                if problem.is_error and problem.field != "metadata.name"
+            ]
             diagnostics += _check_token_passthrough(bundle, tools)
         return replace(
             output,

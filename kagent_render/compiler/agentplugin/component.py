@@ -172,7 +172,8 @@ def _pod_spec(compiled: CompiledAgent) -> dict[str, Any]:
         initContainers=[_init_container(volume) for volume in compiled.volumes if copied],
         containers=[{"name": CONTAINER, **container}] if container else [],
         volumes=[
-            {"name": it.name, "emptyDir": {}} if copied else _volume_patch(it) for it in compiled.volumes
+            {"name": volume.name, "emptyDir": {}} if copied else _volume_patch(volume)
+            for volume in compiled.volumes
         ],
     )
     return {"spec": pod} if pod else {}

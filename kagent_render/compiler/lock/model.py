@@ -301,8 +301,8 @@ class Lock:
 def external_flags(lock: Lock) -> dict[tuple[str, str], bool]:
     """Return whether each object in a lock was read from `.kagent/external/`, by kind and name."""
     return {
-        **{(it.kind, it.name): it.external for it in lock.inputs},
-        **{(it.kind, it.name): it.external for it in lock.templates},
+        **{(locked.kind, locked.name): locked.external for locked in lock.inputs},
+        **{(template.kind, template.name): template.external for template in lock.templates},
         **({("Agent", lock.agent.name): lock.agent.external} if lock.agent else {}),
         ("Harness", lock.harness.name): lock.harness.external,
     }

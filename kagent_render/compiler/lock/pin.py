@@ -236,7 +236,7 @@ def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
         without_variable: defaultdict[SecretKeyRef, list[LockedHeader]] = defaultdict(list)
         for binding in boundary.bindings:
             if isinstance(binding.secret, SecretKeyRef) and not any(
-                _is_sent_as(it, binding) for it in boundary.env
+                _is_sent_as(variable, binding) for variable in boundary.env
             ):
                 without_variable[binding.secret].append(
                     LockedHeader(binding.hostname, binding.header, binding.prefix)

@@ -107,7 +107,11 @@ def compile_boundary(
 def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
     members = bundle.agent.members()
     servers = (tool.server.server for member in members for tool in member.tools if isinstance(tool, McpTool))
-    for resource in (*(it.template for it in members), *(it.model for it in bundle.providers), *servers):
+    for resource in (
+        *(member.template for member in members),
+        *(provider.model for provider in bundle.providers),
+        *servers,
+    ):
         yield from kagent_v1.check_api_version(resource)
 
 

@@ -46,17 +46,21 @@ def pin_agent(agent: V0Agent) -> Lock:
         LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, "", {}),
         tuple(map(_pin_member, members)),
         LockedCapabilities("kagent", "0.x", ""),
-        bindings=tuple(LockedBinding(it.path, Isolation.DEDICATED, it.path, "") for it in members[1:]),
+        bindings=tuple(
+            LockedBinding(member.path, Isolation.DEDICATED, member.path, "") for member in members[1:]
+        ),
         prompts=tuple(
-            LockedPrompt(it.path, is_template, text_digest(it.prompt), it.prompt)
-            for it in members
-            if it.prompt
-            for is_template in [bool(it.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))]
+            LockedPrompt(member.path, is_template, text_digest(member.prompt), member.prompt)
+            for member in members
+            if member.prompt
+            for is_template in [bool(member.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))]
         ),
         inputs=tuple(_pin_inputs(agent)),
-        pins=lock_pins((it.path, use.name, use.pin) for it in members for use in it.uses if use.pin),
-        artifacts=tuple(artifact for it in members for artifact in pin_skills(it)),
-        credentials=tuple(dict.fromkeys(each for it in members for each in _pin_credentials(it))),
+        pins=lock_pins(
+            (member.path, use.name, use.pin) for member in members for use in member.uses if use.pin
+        ),
+        artifacts=tuple(artifact for member in members for artifact in pin_skills(member)),
+        credentials=tuple(dict.fromkeys(each for member in members for each in _pin_credentials(member))),
     )
 
 
@@ -66,7 +70,7 @@ def _digest(value: Any) -> str:
 
 def _describe(document: Document) -> list[Any]:
     """Return the parts of an object to hash, including annotations: kagent copies them to ServiceAccounts."""
-    variables = [it.message for it in check_variables(document)]
+    variables = [problem.message for problem in check_variables(document)]
     return [document.value.get("spec"), get_field(document.value, "metadata", "annotations"), variables]
 
 
@@ -74,7 +78,7 @@ def _pin_member(member: Member) -> LockedTemplate:
     if (document := member.document) is None:
         return LockedTemplate(member.path, member.name, "", "", {}, inline=True)
     fields = {**member.get("spec")}
-    fields |= {f"declarative.{key}": it for key, it in (fields.pop("declarative", None) or {}).items()}
+    fields |= {f"declarative.{key}": value for key, value in (fields.pop("declarative", None) or {}).items()}
     return LockedTemplate(
         member.path,
         member.name,
@@ -92,9 +96,12 @@ def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
     """List the objects that the agents use. An object without a manifest gets a name but no digest."""
     users: defaultdict[tuple[str, str, str, str, bool], dict[str, None]] = defaultdict(dict)
     for member in agent.members:
-        for use in (it for it in member.uses if it.kind != "Secret"):
+        for use in (use for use in member.uses if use.kind != "Secret"):
             version = use.definitions[0].ref.api_version if use.definitions else ""
-            content = [use.data(it) if use.kind == "ConfigMap" else _describe(it) for it in use.definitions]
+            content = [
+                use.data(definition) if use.kind == "ConfigMap" else _describe(definition)
+                for definition in use.definitions
+            ]
             digest = _digest(content) if content else ""
             users[version, use.kind, use.name, digest, not use.is_deployed][member.path] = None
     for (version, kind, name, digest, external), paths in users.items():
@@ -117,7 +124,7 @@ def pin_skills(member: Member) -> Iterator[LockedArtifact]:
 
 
 def _pin_credentials(member: Member) -> Iterator[LockedCredential]:
-    for use in (it for it in member.uses if it.kind == "Secret"):
+    for use in (use for use in member.uses if use.kind == "Secret"):
         yield LockedCredential(member.path, _find_variable(use), use.name, use.keys[0] if use.keys else "*")
 
 

@@ -44,17 +44,19 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
     Return the updated objects, and a warning for each feature that is unavailable in a local run.
     """
     runnable = {
-        (it.pair.namespace, it.pair.template): it.members[0]
-        for it in reversed(agents)
-        if it.compiled and it.members[0].get(*v0.DECLARATIVE) and not it.members[0].image
+        (agent.pair.namespace, agent.pair.template): agent.members[0]
+        for agent in reversed(agents)
+        if agent.compiled and agent.members[0].get(*v0.DECLARATIVE) and not agent.members[0].image
     }
     needs_approval = {
-        (it.pair.namespace, it.pair.template)
-        for it in agents
-        if any(get_list(use.tool, "mcpServer", "requireApproval") for each in it.members for use in each.uses)
+        (agent.pair.namespace, agent.pair.template)
+        for agent in agents
+        if any(
+            get_list(use.tool, "mcpServer", "requireApproval") for each in agent.members for use in each.uses
+        )
     }
     builder = _Builder(inventory)
-    builder.diagnostics += (error for it in agents for error in it.diagnostics if error.is_error)
+    builder.diagnostics += (error for agent in agents for error in agent.diagnostics if error.is_error)
     for (namespace, _), member in runnable.items():
         assert member.document is not None
         ref = ObjectRef(v0.OLD_VERSION, "Harness", namespace, _HARNESS)
@@ -62,7 +64,7 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
             ref, {}, member.document, Variant.PYTHON, None, (), "local", "s3://local/", LabelSelector()
         )
         tools: list[McpBinding | AgentBinding] = []
-        for use in (it for it in member.uses if it.tool):
+        for use in (use for use in member.uses if use.tool):
             if use.is_server:
                 tools += builder.bind_server(use)
             elif (namespace, use.name) in needs_approval:
@@ -76,7 +78,9 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
             else:
                 builder.warn(use.referrer, use.field, f"{use.kind} `{use.name}`")
         builder.add_template(member.document, member, tools)
-    tables = {it: getattr(builder, it) for it in ("harnesses", "templates", "model_configs", "mcp_servers")}
+    tables = {
+        table: getattr(builder, table) for table in ("harnesses", "templates", "model_configs", "mcp_servers")
+    }
     return replace(inventory, **tables), builder.diagnostics
 
 
@@ -119,15 +123,15 @@ class _Builder:
         self.mcp_servers["RemoteMCPServer", server.namespace, name] = replace(
             server, copy_of=(use.name.rpartition("/")[0] or server.namespace, use.name.rpartition("/")[2])
         )
-        selected, guarded = (get_list(use.tool, "mcpServer", it) for it in ("toolNames", "requireApproval"))
-        if (free := tuple(it for it in selected if it not in guarded)) or not selected:
+        selected, guarded = (get_list(use.tool, "mcpServer", key) for key in ("toolNames", "requireApproval"))
+        if (free := tuple(tool for tool in selected if tool not in guarded)) or not selected:
             yield McpBinding("RemoteMCPServer", name, free)
-        if approved := tuple(it for it in guarded if it in selected or not selected):
+        if approved := tuple(tool for tool in guarded if tool in selected or not selected):
             yield McpBinding("RemoteMCPServer", name, approved, require_approval=True)
 
     def add_template(self, agent: Document, member: Member, tools: list[McpBinding | AgentBinding]) -> None:
         """Add an agent's template and model."""
-        use = next(it for it in member.uses if it.kind == "ModelConfig" and len(it.field) <= 3)
+        use = next(use for use in member.uses if use.kind == "ModelConfig" and len(use.field) <= 3)
         spec = use.definitions[0].value.get("spec") if use.definitions else _CHART_MODEL
         namespace, name = agent.ref.namespace or "", use.name.rpartition("/")[2]
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
