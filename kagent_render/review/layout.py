@@ -63,15 +63,13 @@ def build_blocks(review: Review) -> list[Block]:
         lines[format_title(subject)] += [*_describe_problems(subject, review), *describe_changes(subject)]
     for case in review.tests:
         lines[case.agent + (f" in {case.root}" if case.root else "")].append(_describe_test(case))
-    # A kagent 0.x sub-agent is an agent too, so its own block has its changes.
-    own = {
-        (subject.name.rpartition("/")[2], line)
-        for subject in agents
-        for line in lines[format_title(subject)]
-        if not line.path
-    }
-    for title, found in lines.items():
-        lines[title] = [line for line in found if (line.path.rpartition("/")[2], line) not in own]
+    # A sub-agent can be an agent too. If it is new, its own card has its lines.
+    for agent in added:
+        name, card = agent.name.rpartition("/")[2], set(lines[format_title(agent)])
+        for title, found in lines.items():
+            lines[title] = [
+                line for line in found if line.path.rpartition("/")[2] != name or line not in card
+            ]
     cards = {title: _name_paths(lines.pop(title)) for title in dict.fromkeys(map(format_title, added))}
     edited = {format_title(subject) for subject in review.subjects if id(subject) not in whole}
     for title in set(map(format_title, removed)) - edited:
@@ -174,17 +172,22 @@ def _summarize_card(agent: Subject, card: Sequence[Line]) -> Line:
 
 def _merge_shared(lines: dict[str, list[Line]]) -> Iterator[Block]:
     """Yield a block for each set of agents that have some lines in common."""
-    holders: defaultdict[Line, list[tuple[str, str]]] = defaultdict(list)
+    holders: defaultdict[Line, list[tuple[str, Line]]] = defaultdict(list)
     for title, found in lines.items():
         for line in found:
-            holders[line].append((title, line.path))
+            holders[line].append((title, line))
     by_titles: defaultdict[tuple[str, ...], list[Line]] = defaultdict(list)
-    for line, places in holders.items():
-        if len({path for _, path in places}) == 1:
-            by_titles[tuple(dict.fromkeys(title for title, _ in places))].append(line)
-        else:
-            titles = (f"{title} at {path}" if path else title for title, path in places)
-            by_titles[tuple(dict.fromkeys(titles))].append(replace(line, path=""))
+    for copies in holders.values():
+        titles, line = [title for title, _ in copies], copies[0][1]
+        if line.detail and any(copy.detail != line.detail for _, copy in copies):
+            line = replace(line, detail=f"for {titles[0]}: {line.detail}")
+        if any(copy.path != line.path for _, copy in copies):
+            direct = [title for title, copy in copies if not copy.path]
+            titles = direct + [
+                f"{title} through {copy.path}" for title, copy in copies if title not in direct
+            ]
+            line = replace(line, path="")
+        by_titles[tuple(dict.fromkeys(titles))].append(line)
     for names, shared in by_titles.items():
         yield Block(format_list(names, _MAX_NAMES), _name_paths(shared))
 

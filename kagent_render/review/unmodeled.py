@@ -72,11 +72,12 @@ AgentPlugin: {agentRef, image, imagePullPolicy, targetProfile, config, env: {nam
 
 
 def compare_unmodeled(before: Sequence[Document], after: Sequence[Document]) -> Iterator[Change]:
-    """Yield a change for each of an agent's objects whose unmodeled fields differ. The agent comes first."""
+    """Yield a change for each of an agent's objects whose unmodeled fields differ."""
     # `v0.py` turns every field of a kagent 0.x agent and its objects into a fact.
-    if is_foreign_agent(after[0].ref.group, after[0].ref.kind):
-        return
     before = [old for old in before if not is_foreign_agent(old.ref.group, old.ref.kind)]
+    after = [new for new in after if not is_foreign_agent(new.ref.group, new.ref.kind)]
+    if not any(new.ref.kind in ("Agent", "AgentTemplate", "PlatformAgent") for new in after):
+        return
     for document in after:
         same_kind = [old for old in before if old.ref.kind == document.ref.kind]
         # An object that was renamed is compared with those that are no longer used.

@@ -112,7 +112,8 @@ def test_usage_error_sets_no_sarif_output(job: Job) -> None:
 
 def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
     assert job.run("review").returncode == 0
-    (arguments,) = job.diffs
+    arguments, annotating = job.diffs
+    assert "--output github" in " ".join(annotating)
     assert " ".join(arguments) == (
         "diff --offline --path . --anonymous-charts"
         " --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"

@@ -42,8 +42,9 @@ def test_missing_objects_are_locked_by_name(repo: Repository, harness: str) -> N
     repo.write({"base/agents.yaml": agent})
     lock = repo.render()
     assert all(f"name: {it}\n" in lock for it in (harness, "web", "default-model-config", "expert"))
-    kinds = ("Harness", "EgressPolicy", "ModelConfig", "ConfigMap", "MCPServer", "Template")
-    assert {it for it, _ in repo.findings("warning")} >= {f"{it}NotFound" for it in kinds}
+    # The others come with kagent's chart, so their absence is no cause for a warning.
+    missing = {reason for reason, _ in repo.findings("warning") if reason.endswith("NotFound")}
+    assert missing == {"EgressPolicyNotFound", "TemplateNotFound"}
     assert "kagent-tool-server" in run("show", cwd=repo.path).out
     repo.commit()
     repo.write({"base/agents.yaml": agent.replace("Help.", "Assist.")})
