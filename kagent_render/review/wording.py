@@ -7,6 +7,7 @@ out.
 
 from __future__ import annotations
 
+import os.path
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -28,6 +29,7 @@ FAILURE: Final = "✗"
 """Marks a failing test, or an edit that kagent refuses."""
 WARNING: Final = "?"
 
+_CONTEXT_CHARS: Final = 60
 _SIGNS: Final = {ChangeKind.ADDED: "+", ChangeKind.REMOVED: "-", ChangeKind.CHANGED: "~"}
 _SERVER_KIND: Final = re.compile(r"^(RemoteMCPServer|MCPServer|Service|ToolServer) ")
 _MINOR_TOPICS: Final = (topics.HARMLESS, topics.LABEL, topics.CONFIGURATION)
@@ -89,6 +91,9 @@ def _is_implied(change: Change, is_new: bool, by_topic: defaultdict[Topic, list[
     if topic == topics.VERSION or (topic == topics.LABEL and change.name == _CHART_LABEL):
         return True
     if is_new and (is_minor or topic == topics.UNDEPLOYED):
+        return True
+    # A card stays short: what its sub-agents can reach is in its abilities.
+    if is_new and change.path and topic in (topics.MODEL, topics.ENDPOINT, topics.SETTING, topics.CREDENTIAL):
         return True
     # A removed sub-agent takes everything with it, and a new one is shown like a new agent.
     for child in (*by_topic[topics.AGENT], *by_topic[topics.PLUGIN]):
@@ -203,9 +208,13 @@ def _format_value(change: Change) -> str:
     values = [value or "" for value in (change.before, change.after)]
     short = [abbreviate_hashes(value.replace(" STREAMABLE_HTTP", "")) for value in values]
     # An abbreviation must not make two different values look the same.
+    values = values if short[0] == short[1] else short
+    # Of two long values, the part that differs is the one to show.
+    start = len(os.path.commonprefix(values)) - _CONTEXT_CHARS  # noqa: RUF071
+    if values[0] != values[1] and start > _CONTEXT_CHARS:
+        values = [f"…{value[start:]}" for value in values]
     before, after = (
-        value if len(value) <= MAX_VALUE_CHARS else f"{value[:MAX_VALUE_CHARS]}…"
-        for value in (values if short[0] == short[1] else short)
+        value if len(value) <= MAX_VALUE_CHARS else f"{value[:MAX_VALUE_CHARS]}…" for value in values
     )
     if change.kind is ChangeKind.CHANGED and before != after:
         return f"{before or '(none)'} → {after or '(none)'}"

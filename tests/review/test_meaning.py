@@ -111,3 +111,9 @@ def test_new_tool_is_visible_in_markdown_and_annotated(repo: Repository) -> None
     assert "erase" in "".join(read_review(repo, "-o", "markdown")).partition("<details>")[0]
     number = [line.strip() for line in edit["clerk.yaml"].splitlines()].index("- erase") + 1
     assert f"::error file=clerk.yaml,line={number}," in run("diff", "-o", "github", cwd=repo.path).out
+
+
+def test_edit_at_the_end_of_a_long_value_is_shown(repo: Repository) -> None:
+    arguments = ["--verbose"] * 200
+    review(repo, kmcp(args=arguments), kmcp(args=[*arguments, "--allow-write"]))
+    assert "--allow-write" in "".join(read_review(repo))
