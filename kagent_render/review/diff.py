@@ -298,6 +298,7 @@ class _ReviewBuilder:
             tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
             tuple(find_unreviewed(base, head)),
             self._invalid,
+            len({gap.path for gap in head.view.gaps}),
             partial(list_edited_lines, base, head),
         )
 

@@ -392,6 +392,7 @@ class Review:
         tests: The test cases that changed. Passing cases come last. Tests never affect `widens`.
         unreviewed: The changed files that could not be read. They fail both gates.
         invalid: How many agents compile in neither version, and have the same manifests in both.
+        unread: How many files that may affect agents could not be read, whether or not they changed.
         list_edits: Returns the edited lines that can affect agents.
     """
 
@@ -403,6 +404,7 @@ class Review:
     tests: tuple[CaseChange, ...] = ()
     unreviewed: tuple[Unreviewed, ...] = ()
     invalid: int = 0
+    unread: int = 0
     list_edits: Callable[[], Sequence[EditedLine]] = field(default=tuple, compare=False, repr=False)
 
     @property
@@ -504,6 +506,8 @@ def format_unchanged(review: Review) -> str:
         parts.append(
             plural(review.invalid, "untouched agent does not compile", "untouched agents do not compile")
         )
+    if review.unread and not review.unreviewed:
+        parts.append(f"{plural(review.unread, 'untouched file')} could not be read")
     return ", ".join(parts)
 
 

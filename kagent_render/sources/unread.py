@@ -81,6 +81,12 @@ class UnreadFinder:
         if problem := find_opaque_content(data):
             is_near = path in self._relevant or posixpath.dirname(path) in self._directories
             return self._gap(path, f"this file {problem}", _USE_MANIFESTS) if is_near else None
+        if (
+            all(line.lstrip().startswith(b"#") or line.strip() in (b"", b"---") for line in data.splitlines())
+            and data.isascii()
+            and path.endswith(MANIFEST_SUFFIXES)
+        ):
+            return None  # The file is commented out. Beyond ASCII, YAML has other line breaks.
         if commands := [command for command in _HELM_COMMAND.findall(data) if mentions_kagent(command)]:
             return self._check_script(path, commands)
         if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):

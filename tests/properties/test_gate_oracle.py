@@ -77,7 +77,8 @@ def list_places(target: str) -> list[Field]:
         if value["metadata"]["name"] != "prompts":
             key = "spec" if "spec" in value else "data"
             places += list_fields(value[key], (index, key))
-    return places
+    # With another target, the ExternalSecret no longer supplies the agent, which gains nothing.
+    return [place for place in places if place[-2:] != ("target", "name")]
 
 
 def write_sources(target: str, means: str, place: Field | None) -> dict[str, Any]:

@@ -117,3 +117,14 @@ def test_edit_at_the_end_of_a_long_value_is_shown(repo: Repository) -> None:
     arguments = ["--verbose"] * 200
     review(repo, kmcp(args=arguments), kmcp(args=[*arguments, "--allow-write"]))
     assert "--allow-write" in "".join(read_review(repo))
+
+
+def test_commenting_out_an_agent_removes_it(repo: Repository) -> None:
+    commented = "".join(f"# {line}\n" for line in agent("spare").splitlines())
+    result = review(repo, {"spare.yaml": agent("spare")}, {"spare.yaml": commented})
+    assert (result.status, result.json["verdict"]) == (0, "1 agent removed")
+
+
+def test_passing_review_admits_what_it_could_not_read(repo: Repository) -> None:
+    result = review(repo, {"main.tf": 'resource "helm_release" "kagent" {}'}, {})
+    assert (result.status, "1 untouched file could not be read" in result.json["verdict"]) == (0, True)
