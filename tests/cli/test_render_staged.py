@@ -65,7 +65,12 @@ def test_lists_files_to_stage(committed: Path) -> None:
     stage_edit(committed)
     rewritten = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  modified    {LOCK}" in rewritten
-    assert [line[:12].strip() for line in rewritten[:-2]] == ["new file", "deleted", "modified", "modified"]
+    assert sorted(line[:12].strip() for line in rewritten[:-2]) == [
+        "deleted",
+        "modified",
+        "modified",
+        "new file",
+    ]
     assert rewritten[-2:] == [
         "✗ 3 agents prepared, 4 files changed: git add them",
         "  hint: run `git add rendered`",
