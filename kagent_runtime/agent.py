@@ -34,6 +34,7 @@ from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, ToolError, shared_tool
 from kagent_runtime.tracing import span
 
+_CUT_OFF_REASONS: Final = {"length": "MODEL_OUTPUT_LIMIT", "content_filter": "MODEL_REPLY_FILTERED"}
 _TOO_MANY_CALLS: Final = (
     f"This call and all later ones did not run, because a response may have at most {MAX_CALLS_PER_RESPONSE}."
 )
@@ -144,7 +145,7 @@ class _Conversation:
 
     async def _converse(self, prompt: str) -> str:
         history, progress = self._history, self._progress
-        has_worked = any(self._agent.includes(each.call.agent) for each in progress.decisions)
+        has_worked = any(self._agent.includes(decision.call.agent) for decision in progress.decisions)
         if has_worked:
             await self._run_calls()
         else:
@@ -168,9 +169,7 @@ class _Conversation:
         history = self._history
         try:
             response = await self._ladder.send()
-            if reason := {"length": "MODEL_OUTPUT_LIMIT", "content_filter": "MODEL_REPLY_FILTERED"}.get(
-                response.finish_reason or ""
-            ):
+            if reason := _CUT_OFF_REASONS.get(response.finish_reason or ""):
                 raise self._error(reason)
         except (TurnError, asyncio.CancelledError):
             if self._caller.text:  # The next message often refers to it: "Shorter, please."
@@ -208,7 +207,9 @@ class _Conversation:
     async def _run_calls(self) -> None:
         """Run the pending tool calls in parallel. Raise ApprovalRequiredError if any still needs approval."""
         history, progress = self._history, self._progress
-        decisions = {each.call.call_id: each for each in progress.take_decisions(self._agent.binding)}
+        decisions = {
+            decision.call.call_id: decision for decision in progress.take_decisions(self._agent.binding)
+        }
         if history.paused:  # If we crash after this write, the calls may or may not have run.
             history.paused = []
             history.write(self._path)

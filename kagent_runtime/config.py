@@ -167,9 +167,11 @@ class AgentConfig(_Strict):
     def skill_names(self) -> dict[str, str]:
         """Return a digest-to-name map of the skills and pinned tools of this agent and its sub-agents."""
         members = list(self.members())
-        servers = (server for it in members for server in (*it.http_tools, *it.sse_tools))
+        servers = (server for member in members for server in (*member.http_tools, *member.sse_tools))
         pins = {server.pin: f"tools of {server.name}" for server in servers if server.pin}
-        return pins | {skill.digest: skill.name for it in members for skill in it.agent_plugins.skills}
+        return pins | {
+            skill.digest: skill.name for member in members for skill in member.agent_plugins.skills
+        }
 
     def members(self) -> Iterator[AgentConfig]:
         """Yield this agent and all sub-agents that run in its sandbox."""

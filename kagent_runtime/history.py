@@ -76,7 +76,9 @@ class History(BaseModel):
     def write(self, path: Path) -> None:
         """Save the conversation durably."""
         known = self._encoded
-        encoded = [known.get(id(it)) or (it, _MESSAGE.dump_json(it)) for it in self.messages]
+        encoded = [
+            known.get(id(message)) or (message, _MESSAGE.dump_json(message)) for message in self.messages
+        ]
         self._encoded = {id(entry[0]): entry for entry in encoded}
         fields = self.model_dump_json(exclude={"messages"}).encode()
         write_durably(path, b'{"messages":[%b],%b' % (b",".join(data for _, data in encoded), fields[1:]))

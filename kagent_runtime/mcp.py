@@ -160,7 +160,7 @@ class _Server:
             for name in binding.tools or definitions:
                 if is_available and name not in self._offered:
                     near = "".join(
-                        f"; did you mean `{it}`?" for it in get_close_matches(name, definitions, 1)
+                        f"; did you mean `{near}`?" for near in get_close_matches(name, definitions, 1)
                     )
                     problems.append(
                         f"the MCP server `{self.name}` has no valid tool `{name}`"

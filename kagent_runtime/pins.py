@@ -113,9 +113,10 @@ def find_undeclared(value: object, schema: Any, root: Any = None, path: str = ""
             items = {"anyOf": [branch.get("items") for branch in branches]}
             yield from find_undeclared(item, items, root, f"{path}[{index}]")
     elif isinstance(value, dict):
-        declared = [it["properties"] for it in branches if isinstance(it.get("properties"), dict)]
+        declared = [branch["properties"] for branch in branches if isinstance(branch.get("properties"), dict)]
         is_open = any(
-            it.get("additionalProperties", False) is not False or "patternProperties" in it for it in branches
+            branch.get("additionalProperties", False) is not False or "patternProperties" in branch
+            for branch in branches
         )
         for name, item in value.items():
             inner = f"{path}.{name}".removeprefix(".")

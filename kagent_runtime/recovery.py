@@ -58,11 +58,11 @@ class Ladder:
         if isinstance(outcome, ModelResponse):
             return outcome
         if outcome.failure.reason == _TOO_LARGE:  # The provider has named the cause, which saves two steps.
-            return await self._descend(
+            return await self._send_simplified(
                 await self.compactor.shrink(self.history, self.contexts[0].model), outcome
             )
-        if await self._answers(self.contexts[0]):
-            return await self._descend(self.history, outcome)
+        if await self._accepts_probe(self.contexts[0]):
+            return await self._send_simplified(self.history, outcome)
         # A busy provider is no reason to change the API.
         if outcome.failure.reason == _REJECTED and await self._change_api():
             return await self.send()
@@ -72,15 +72,15 @@ class Ladder:
         """Look for a way to call the model that works, and use it for this turn. Return whether one does."""
         current, *others = self.contexts
         for other in others:
-            if await self._answers(other, retry=True):
+            if await self._accepts_probe(other, retry=True):
                 # If the current API works now too, the cause was an outage.
-                self.contexts = [current if await self._answers(current) else other]
+                self.contexts = [current if await self._accepts_probe(current) else other]
                 if self.contexts[0].model.reasoning_effort == "none" != current.model.reasoning_effort:
                     self.caller.turn.notify("reasoning was turned off, because the endpoint rejects it")
                 return True
         return False
 
-    async def _descend(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
+    async def _send_simplified(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
         """Try `candidate` in each form, and then ever smaller copies of it."""
         cause = reason = first_error.failure.reason
         larger = self.history
@@ -97,18 +97,18 @@ class Ladder:
                 reason = outcome.failure.reason
                 if reason == _TOO_LARGE:
                     break
-                if reason != cause and not await self._answers(self.contexts[0]):
+                if reason != cause and not await self._accepts_probe(self.contexts[0]):
                     raise outcome  # An outage has begun, so further failures would prove nothing.
             larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
         # Only the latest input is left. If it stayed, every later turn would fail too.
-        if reason == _TOO_LARGE or (reason != _RATE_LIMITED and await self._answers(self.contexts[0])):
+        if reason == _TOO_LARGE or (reason != _RATE_LIMITED and await self._accepts_probe(self.contexts[0])):
             self.history.withdraw_input()
         raise first_error
 
     async def _keep_if_needed(self, accepted: History, larger: History, reason: str) -> None:
         """Save the `accepted` conversation if `larger`, which failed for `reason`, failed for its size."""
         # After an outage, or if a filter objected to some words, the same amount of other text is accepted.
-        # A rate limit also lets small requests through, but it passes.
+        # A rate limit also lets small requests through, but it is temporary, so the history is kept.
         is_too_large = reason == _TOO_LARGE or (
             reason != _RATE_LIMITED
             and await self._probe(larger.masked(), self.contexts[0], retry=True) == reason
@@ -134,7 +134,7 @@ class Ladder:
         response.metadata = {"origin": request.context.origin, "prefix": prefix}
         return response
 
-    async def _answers(self, context: Context, *, retry: bool = False) -> bool:
+    async def _accepts_probe(self, context: Context, *, retry: bool = False) -> bool:
         """Return whether the model accepts the agent's prompt and tools with a trivial conversation."""
         return not await self._probe(History.of(PROBE), context, retry=retry)
 

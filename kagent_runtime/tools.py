@@ -136,7 +136,9 @@ def shorten(text: str, length: int) -> str:
         return text
     head, tail = length * 2 // 3, len(text) - length // 3
     # Text that is cut a second time has its first marker in the middle.
-    missing = tail - head + sum(int(it[1]) - len(it[0]) for it in _OMISSION.finditer(text, head, tail))
+    missing = (
+        tail - head + sum(int(marker[1]) - len(marker[0]) for marker in _OMISSION.finditer(text, head, tail))
+    )
     return text[:head] + _MARKER.format(missing) + text[tail:]
 
 

@@ -139,7 +139,7 @@ def list_instances(
     notes = find_outdated(context.client, namespace, response.agent_instances)
     truncated = bool(response.page.next_page_token)
     if outdated:
-        kept = [it for it in response.agent_instances if it.id in notes]
+        kept = [instance for instance in response.agent_instances if instance.id in notes]
         response, truncated = type(response)(agent_instances=kept[: limit or None]), 0 < limit < len(kept)
     instances, now = response.agent_instances, datetime.now(UTC)
     table = partial(

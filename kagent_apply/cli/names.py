@@ -54,7 +54,9 @@ def resolve_agent(client: Client, namespace: str, name: str, *, verify: bool = F
                 "the server has no agents that you may list",
                 "check the namespace and the server's `--policy`, or run `kagent-apply doctor`",
             )
-        name = choose_agent(name, [f"{it.namespace}/{it.harness}/{it.agent_template}" for it in pairs])
+        name = choose_agent(
+            name, [f"{pair.namespace}/{pair.harness}/{pair.agent_template}" for pair in pairs]
+        )
     return name.split("/")
 
 
@@ -92,7 +94,10 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
 
 def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
     """Return the namespace and full ID of an instance, which may be a deleted one that has checkpoints."""
-    saved = {(it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints}
+    saved = {
+        (checkpoint.namespace, checkpoint.agent_instance_id)
+        for checkpoint in client.list_checkpoints(namespace).checkpoints
+    }
     return _match_one(name, saved, "instances") or resolve_instance(client, namespace, name)
 
 
@@ -100,7 +105,9 @@ def resolve_checkpoint(client: Client, namespace: str, name: str) -> tuple[str, 
     """Return the namespace and full ID of the caller's checkpoint whose full or shortened ID is `name`."""
     if namespace and _is_full_id(name):
         return namespace, name
-    checkpoints = {(it.namespace, it.id) for it in client.list_checkpoints(namespace).checkpoints}
+    checkpoints = {
+        (checkpoint.namespace, checkpoint.id) for checkpoint in client.list_checkpoints(namespace).checkpoints
+    }
     if found := _match_one(name, checkpoints, "checkpoints"):
         return found
     raise RequestError(

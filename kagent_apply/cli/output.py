@@ -54,13 +54,18 @@ def format_instances(
 ) -> str:
     """Format a table of instances, optionally with CREATOR and NAMESPACE columns. `notes` is keyed by ID."""
     headers = ["ID", "HARNESS", "AGENT", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
-    rows = [_instance_row(instance, now, creators=creators) for instance in instances]
     if notes:
         headers.append("NOTE")
-        rows = [[*row, Cell(notes.get(it.id, ""), "yellow")] for it, row in zip(instances, rows, strict=True)]
     if namespaces:
         headers.insert(0, "NAMESPACE")
-        rows = [[Cell(instance.namespace), *row] for instance, row in zip(instances, rows, strict=True)]
+    rows = []
+    for instance in instances:
+        row = _instance_row(instance, now, creators=creators)
+        if notes:
+            row.append(Cell(notes.get(instance.id, ""), "yellow"))
+        if namespaces:
+            row.insert(0, Cell(instance.namespace))
+        rows.append(row)
     return format_table(headers, rows, screen, ("HARNESS", "REVISION", "AGE"))
 
 
@@ -212,8 +217,11 @@ def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
         return format_table(headers, rows, screen)
     table = format_table(headers[:-1], [row[:-1] for row in rows], screen, ("COMMIT", "COMMITTED"))
     names = shorten_names([f"{pair.namespace}/{pair.harness}/{pair.agent_template}" for pair in pairs])
-    problems = [(name, pair.problem) for name, pair in zip(names, pairs, strict=True) if pair.problem]
-    return "\n".join([table, *(_format_problem(name, problem, screen) for name, problem in problems)])
+    blocks = [table]
+    for name, pair in zip(names, pairs, strict=True):
+        if pair.problem:
+            blocks.append(_format_problem(name, pair.problem, screen))
+    return "\n".join(blocks)
 
 
 def _format_problem(name: str, problem: str, screen: Screen) -> str:

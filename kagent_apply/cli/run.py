@@ -80,7 +80,7 @@ def command(
     """  # noqa: D301
     if re.search(r"[\s?]", agent):
         raise ConfigError("the argument is not an agent's name", "to send a message, use `-m MESSAGE`")
-    directories = {name: Path(os.path.expanduser(it)) for name, it in skills.items()}  # noqa: PTH111 - cannot raise
+    directories = {name: Path(os.path.expanduser(directory)) for name, directory in skills.items()}  # noqa: PTH111 - cannot raise
     workspace = Workspace(open_project(path).path, directories, color)
     if workspace.report_errors(agent):
         raise click.exceptions.Exit(ExitCode.FINDINGS)
@@ -128,7 +128,7 @@ def command(
             short = instance.id[-8:]
             click.echo(f"Details: kagent-apply transcript {short}, kagent-apply logs {short}", err=True)
         again = ["kagent-apply", "run", "--continue", *(["--path", str(path)] if path != Path() else [])]
-        again += (word for name, it in skills.items() for word in ("--skill", f"{name}={it}"))
+        again += (word for name, directory in skills.items() for word in ("--skill", f"{name}={directory}"))
         again += replace(local, model=None, base_url=None).to_arguments()
         terminal = Terminal(
             session.client,
@@ -195,7 +195,7 @@ class Development:
         from kagent_apply.cli.testing.records import remove_secrets, save_case
 
         client, instance = self.session.client, (self.session.instance.namespace, instance_id)
-        turns = [client.get_turn(*instance, it.id) for it in reversed(client.list_tasks(*instance).tasks)]
+        turns = [client.get_turn(*instance, task.id) for task in reversed(client.list_tasks(*instance).tasks)]
         completed = [turn for turn in turns if turn["state"] == "COMPLETED"]
         secrets = read_secrets(self.secrets) if self.secrets else Secrets()
         completed = remove_secrets(completed, secrets, self.mcp.credentials)
@@ -222,15 +222,13 @@ def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
     if (config := workspace.plan.report.root.config) and config.replaces_runtimes:
         note = "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes"
         click.echo(note, err=True)
-    for server in (it for it in workspace.servers(pair).values() if it.name not in mcp.replacements):
-        problem, hint = (
-            "has an address in the cluster, which this machine cannot reach",
-            suggest_replacement(server),
-        )
+    for server in workspace.servers(pair).values():
+        if server.name in mcp.replacements:
+            continue
+        problem = "has an address in the cluster, which this machine cannot reach"
+        hint = suggest_replacement(server)
         if not server.url:
-            problem, hint = (
-                "is not defined in the project, so the agent runs without its tools",
-                f"add `--mcp {server.name}=URL|COMMAND`",
-            )
+            problem = "is not defined in the project, so the agent runs without its tools"
+            hint = f"add `--mcp {server.name}=URL|COMMAND`"
         if hint:
             click.echo(f"warning: the MCP server `{server.name}` {problem}\n  hint: {hint}", err=True)

@@ -193,7 +193,11 @@ class Terminal:
         reply = reply_text(task)
         if self.output == "text" and reply != shown:
             text = sanitize(reply.removeprefix(shown))
-            is_json = any(part.media_type == "application/json" for it in task.artifacts for part in it.parts)
+            is_json = any(
+                part.media_type == "application/json"
+                for artifact in task.artifacts
+                for part in artifact.parts
+            )
             view.write(f"```json\n{text}\n```" if is_json and isinstance(view, MarkdownView) else text)
         return reply
 
@@ -270,7 +274,7 @@ class Terminal:
         This finds the task to cancel if the user presses Ctrl-C before the server has sent the task's ID.
         """
         task = self._latest_task()
-        return next((task.id for it in task.history if it.message_id == message_id), "")
+        return next((task.id for message in task.history if message.message_id == message_id), "")
 
     def _cancel(self, task_id: str) -> None:
         if not task_id:

@@ -109,7 +109,7 @@ def _select(
         if ({server.name, str(server)} & set(names) if names else by_default(server))
         and settings.mcp.get(server.name) != "none"
     ]
-    error = next((it for it in plan.diagnostics if it.is_error), None)
+    error = next((diagnostic for diagnostic in plan.diagnostics if diagnostic.is_error), None)
     cause = error and printable(f"{error.source}: {error.message} ({error.reason})")
     if selected:  # Errors, such as a tool that is not pinned yet, must not prevent pinning.
         if error and not names:

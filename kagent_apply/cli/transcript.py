@@ -31,8 +31,8 @@ def transcript(context: ClientContext, instance_id: str) -> None:
     try:
         instance = context.find(instance_id)
         turns = [
-            context.client.get_turn(*instance, it.id)
-            for it in reversed(context.client.list_tasks(*instance).tasks)
+            context.client.get_turn(*instance, task.id)
+            for task in reversed(context.client.list_tasks(*instance).tasks)
         ]
         with suppress(RequestError):  # A share gives access only to the conversation.
             revision = context.client.get(*instance).prepared_revision
@@ -65,7 +65,7 @@ def logs(instance_id: str, state: Path | None) -> None:
     directories = [state] if state else [*home.glob("*"), *home.glob("*/conversations/*")]
     _, name = _find_local(instance_id, directories) or (None, instance_id)
     logs = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
-    paths = [it for it in logs if matches_id(name, it.stem.removeprefix("ai-")[:36])]
+    paths = [log for log in logs if matches_id(name, log.stem.removeprefix("ai-")[:36])]
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
@@ -122,7 +122,7 @@ def _read_turns(directory: Path, instance_id: str) -> list[dict[str, Any]]:
 
 def _format_history(turns: list[dict[str, Any]], current: str) -> Iterator[str]:
     """Yield each turn's text and a line for each update. `current` is the instance's revision, if known."""
-    for turn, following in zip(turns, [*(it["revision"] for it in turns[1:]), current], strict=True):
+    for turn, following in zip(turns, [*(turn["revision"] for turn in turns[1:]), current], strict=True):
         yield "\n".join(map(printable, _format_turn(turn)))
         if following not in ("", turn["revision"]):
             before, after = map(shorten_revision, (turn["revision"], following))

@@ -30,7 +30,7 @@ def find_outdated(client: Client, namespace: str, instances: Iterable[AgentInsta
         if error.code != "UNIMPLEMENTED":  # kagent's own server has no RevisionService.
             raise
         return {}
-    serving = {(it.namespace, it.harness, it.agent_template): it.serving for it in listed.pairs}
+    serving = {(pair.namespace, pair.harness, pair.agent_template): pair.serving for pair in listed.pairs}
     found = {}
     for instance in instances:
         current = serving.get(_agent(instance))
@@ -61,8 +61,10 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     if agent:
         wanted = tuple(resolve_agent(context.client, context.namespace, agent, verify=True))
         listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
-        outdated = find_outdated(context.client, wanted[0], (it for it in listed if _agent(it) == wanted))
-        names = [(wanted[0], it) for it in outdated]
+        outdated = find_outdated(
+            context.client, wanted[0], (instance for instance in listed if _agent(instance) == wanted)
+        )
+        names = [(wanted[0], instance) for instance in outdated]
     else:
         names = [context.find(instance_id)]
     done = []

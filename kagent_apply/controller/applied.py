@@ -104,11 +104,11 @@ class ClusterSource:
         try:
             # List the revisions first, so that no verdict rests on templates that are older than its object.
             values = self._list(REVISIONS)
-            templates = {it: self._list(it) for it in _TEMPLATE_RESOURCES.values()}
+            templates = {resource: self._list(resource) for resource in _TEMPLATE_RESOURCES.values()}
         except KubernetesError as error:
             raise RefError("; ".join(filter(None, (error.message, error.hint)))) from None
         self.skill_errors = {}
-        known = {object_key(it.value): it for it in self.state.revisions}
+        known = {object_key(revision.value): revision for revision in self.state.revisions}
         revisions = [self._verify(value, templates, known.get(key)) for key, value in values.items()]
         if self._skills is not None:
             self._skills.forget()
@@ -121,7 +121,9 @@ class ClusterSource:
         self.state = AppliedState(version, revisions, templates)
         if version == before.commit:
             return before
-        pairs = {it.agent: self._entry(it.agent, it) for it in revisions if it.agent}
+        pairs = {
+            revision.agent: self._entry(revision.agent, revision) for revision in revisions if revision.agent
+        }
         return CommitSnapshot(version, pairs)
 
     def can_serve(self, revision: PreparedRevision) -> bool:
@@ -169,7 +171,9 @@ class ClusterSource:
         values = self._api.list(resource)
         if values is None and resource is not ACTOR_TEMPLATES:
             raise KubernetesError(f"the CRD `{resource}` is not installed", "apply `kustomize/crds`")
-        return {object_key(it): it for it in values or () if "deletionTimestamp" not in it["metadata"]}
+        return {
+            object_key(value): value for value in values or () if "deletionTimestamp" not in value["metadata"]
+        }
 
     def _verify(self, value: Object, templates: Templates, known: AppliedRevision | None) -> AppliedRevision:
         """Verify a PreparedRevision. Reuse the last result if it and its ActorTemplates are unchanged."""
@@ -181,8 +185,8 @@ class ClusterSource:
             failure = Failure(Condition.ACCEPTED, "LockInvalid", f"{error}; {_APPLY_HINT}")
             return AppliedRevision(value, None, failure, spec_version)
         live = templates[_TEMPLATE_RESOURCES[lock.target]]
-        found = [live.get((lock.pair.namespace, it.actor_template)) for it in lock.boundaries]
-        inputs = f"{spec_version} {[_version(it) for it in found if it]}"
+        found = [live.get((lock.pair.namespace, boundary.actor_template)) for boundary in lock.boundaries]
+        inputs = f"{spec_version} {[_version(template) for template in found if template]}"
         if known and known.inputs == inputs and isinstance(known.result, VerifiedRevision):
             return replace(known, value=value)
         return AppliedRevision(value, lock, self._load(lock, found), inputs)

@@ -106,7 +106,8 @@ class Kubernetes:
         }
         review = client.AuthorizationV1Api(self._api.api_client).create_self_subject_access_review
         bodies = (
-            {"spec": {"resourceAttributes": {**action, "namespace": it}}} for it in self._namespaces or [""]
+            {"spec": {"resourceAttributes": {**action, "namespace": namespace}}}
+            for namespace in self._namespaces or [""]
         )
         return all(_call(verb, resource, partial(review, body))["status"]["allowed"] for body in bodies)
 

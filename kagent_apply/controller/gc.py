@@ -92,23 +92,23 @@ class GarbageCollector:
         """
         self._agents.update(pair.agent for pair in pairs)
         # It is unknown which templates an invalid lock names, so its whole namespace is left alone.
-        held = {object_key(it.value)[0] for it in state.revisions if it.lock is None}
+        held = {object_key(revision.value)[0] for revision in state.revisions if revision.lock is None}
         # While an agent's applied revision is not ready, this or another replica serves an earlier one.
         behind = [pair.agent for pair in pairs if not pair.serving or pair.serving != pair.committed]
-        locks = [it.lock for it in state.revisions if it.lock is not None]
+        locks = [revision.lock for revision in state.revisions if revision.lock is not None]
         named = {(lock.pair.namespace, name) for lock in locks for name in lock.actor_templates}
         try:
             in_use = self._in_use()
             unused = {
-                it: delete
-                for it, delete in self._find_owned(state)
-                if it.namespace not in held
-                and (it.namespace, it.name) not in named
-                and it.name not in in_use.get(it.namespace, ())
-                and not any(_belongs_to(agent, it.namespace, it.name) for agent in behind)
+                template: delete
+                for template, delete in self._find_owned(state)
+                if template.namespace not in held
+                and (template.namespace, template.name) not in named
+                and template.name not in in_use.get(template.namespace, ())
+                and not any(_belongs_to(agent, template.namespace, template.name) for agent in behind)
             }
-            self._unused_since = {it: self._unused_since.get(it, now) for it in unused}
-            due = [it for it, since in self._unused_since.items() if now - since >= self._grace]
+            self._unused_since = {template: self._unused_since.get(template, now) for template in unused}
+            due = [template for template, since in self._unused_since.items() if now - since >= self._grace]
             for template in due[:MAX_DELETIONS]:
                 self._delete(template, unused[template])
             self._pause_reason = ""

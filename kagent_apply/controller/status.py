@@ -77,7 +77,7 @@ class StatusWriter:
         value = applied.value
         uid, generation = value["metadata"]["uid"], value["metadata"]["generation"]
         present = value.get("status") or {}
-        earlier = {it["type"]: it for it in present.get("conditions", ())}
+        earlier = {condition["type"]: condition for condition in present.get("conditions", ())}
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         conditions = []
         for condition in build_conditions(failure):
@@ -102,9 +102,11 @@ class StatusWriter:
         """
         catalog = {record.name: record for record in load_catalog()}
         records = {
-            (it.lock.pair.namespace, it.lock.pair.harness): catalog.get(it.lock.capabilities.record)
-            for it in revisions
-            if it.lock is not None
+            (revision.lock.pair.namespace, revision.lock.pair.harness): catalog.get(
+                revision.lock.capabilities.record
+            )
+            for revision in revisions
+            if revision.lock is not None
         }
         for harness in self._api.list(HARNESSES) or ():
             record = records.get(object_key(harness))
@@ -117,7 +119,7 @@ class StatusWriter:
 
     def keep_only(self, revisions: Sequence[AppliedRevision]) -> None:
         """Forget what was last reported for each PreparedRevision that is not in `revisions`."""
-        for uid in self._reported.keys() - {it.value["metadata"]["uid"] for it in revisions}:
+        for uid in self._reported.keys() - {revision.value["metadata"]["uid"] for revision in revisions}:
             del self._reported[uid]
 
     def _patch(self, resource: Resource, value: Object, status: Mapping[str, Any]) -> bool:

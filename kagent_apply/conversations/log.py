@@ -125,7 +125,9 @@ class EventLog:
                     batch[appender] = appender.queued.copy()
             held: set[int] = set()
             try:
-                held = await self._write([it.key for it in batch], lambda: self._write_batch(batch))
+                held = await self._write(
+                    [appender.key for appender in batch], lambda: self._write_batch(batch)
+                )
             finally:
                 for appender, events in batch.items():
                     if appender.key not in held:

@@ -242,8 +242,8 @@ class TaskReader:
         """
         if self._responded or self._silent_since is None:
             self._silent_since = time.monotonic()
-        patience = self._limits.restart_busy_after if self._dispatched else self._limits.restart_after
-        if self._stop or time.monotonic() - self._silent_since < patience:
+        max_silence = self._limits.restart_busy_after if self._dispatched else self._limits.restart_after
+        if self._stop or time.monotonic() - self._silent_since < max_silence:
             return False
         self._silent_since = float("inf")
         _LOGGER.warning("restarting an agent that does not respond", extra={"instance": self._instance.id})

@@ -29,7 +29,11 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
         protocol.apply_event(task, event)
         if requested := approvals.pending_calls(event.status_update.status):
             asked = [
-                (it, _describe_call("tool", it.name, it.server, it.agent, it.arguments)) for it in requested
+                (
+                    request,
+                    _describe_call("tool", request.name, request.server, request.agent, request.arguments),
+                )
+                for request in requested
             ]
             calls += (call for _, call in asked)
             preamble = protocol.reply_text(task)
@@ -91,7 +95,9 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
             arguments = json.loads(activity.detail)
     new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
     same = ("name", "server", "agent", "arguments")
-    approved = (it for it in calls if it["status"] == "approved" and all(it[key] == new[key] for key in same))
+    approved = (
+        call for call in calls if call["status"] == "approved" and all(call[key] == new[key] for key in same)
+    )
     if (call := next(approved, new)) is new:
         calls.append(new)
     call["status"] = "started"

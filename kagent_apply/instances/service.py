@@ -169,7 +169,8 @@ class Operations:
             self._catch_up(instance.updated_at)
         pairs = self._revisions.pairs(instance.agent.namespace)
         if any(
-            it.agent == instance.agent and instance.revision in (it.serving, it.committed) for it in pairs
+            pair.agent == instance.agent and instance.revision in (pair.serving, pair.committed)
+            for pair in pairs
         ):
             return None
         with convert_errors():

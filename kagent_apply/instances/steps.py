@@ -451,9 +451,9 @@ def _actor_name(context: StepContext, member: Member) -> ActorName:
 def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
     """Return the actor if its template and UID match the stored ones; otherwise fail the instance."""
     expected = {
-        (context.instance.agent.namespace, it)
-        for it in (member.actor_template, member.previous_template)
-        if it
+        (context.instance.agent.namespace, template)
+        for template in (member.actor_template, member.previous_template)
+        if template
     }
     if (actor.template_namespace, actor.actor_template) not in expected or (
         member.uid and actor.uid != member.uid

@@ -20,7 +20,7 @@ from kagent_apply.model.instance import Instance, LifecycleStatus, PreparedRevis
 def check_update(executor: OperationExecutor, instance: Instance, new: PreparedRevision) -> None:
     """Raise OperationError, with the reason, if the instance cannot be moved to the revision `new` now."""
     old = executor.store.revision(instance.agent, instance.revision) or new
-    before, after = ({member.path: member.adapter for member in it.members} for it in (old, new))
+    before, after = ({member.path: member.adapter for member in revision.members} for revision in (old, new))
     if not isinstance(driver := executor.drivers(new.target), ActorUpdater):
         problem = f"Substrate `{new.target}` cannot move an Actor to another ActorTemplate"
     elif changed := sorted(before.keys() ^ after.keys()):
@@ -46,8 +46,8 @@ def begin_update(
         revision=revision.revision,
         status=replace(status, issued=True),  # The old revision may be gone, so there is no way back.
         members=tuple(
-            replace(it, actor_template=templates[it.path], previous_template=it.actor_template)
-            for it in before.members
+            replace(member, actor_template=templates[member.path], previous_template=member.actor_template)
+            for member in before.members
         ),
         updated_at=executor.clock.utc_not_before(before.updated_at),
     )

@@ -169,7 +169,9 @@ class PreparedRevision:
 
     def placeholder_images(self) -> set[str]:
         """Return the names of the images that have an all-zero digest, which no cluster can pull."""
-        return {name for it in self.members for name in _PLACEHOLDER_IMAGE.findall(it.manifest.decode())}
+        return {
+            name for member in self.members for name in _PLACEHOLDER_IMAGE.findall(member.manifest.decode())
+        }
 
 
 class MemberProgress(StrEnum):

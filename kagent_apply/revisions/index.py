@@ -96,12 +96,14 @@ class RevisionIndex:
         self._cache = cache
         self._on_event, self._reporter = on_event, EventReporter(on_event)
         self._clock = clock
-        self._served = {agent: it for agent, it in cache.load().items() if source.root in (None, it.root)}
+        self._served = {
+            agent: served for agent, served in cache.load().items() if source.root in (None, served.root)
+        }
         self._snapshot = CommitSnapshot(
             "",
             {
-                agent: PairEntry(agent, it.root, "", it.committed, self.unread)
-                for agent, it in self._served.items()
+                agent: PairEntry(agent, served.root, "", served.committed, self.unread)
+                for agent, served in self._served.items()
             },
         )
         self._view = IndexView({agent: self._pair_view(agent) for agent in self._snapshot.pairs})
@@ -137,7 +139,9 @@ class RevisionIndex:
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
         """Return the status of each agent, sorted by name and optionally filtered by namespace."""
-        chosen = [it.status for agent, it in self._view.pairs.items() if namespace in (None, agent.namespace)]
+        chosen = [
+            pair.status for agent, pair in self._view.pairs.items() if namespace in (None, agent.namespace)
+        ]
         return sorted(chosen, key=attrgetter("agent.namespace", "agent.harness", "agent.agent_template"))
 
     def is_rejected(self, agent: AgentName) -> bool:

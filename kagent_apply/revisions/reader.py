@@ -228,7 +228,9 @@ class CommitReader:
         if known is None or known.lock != lock:
             return None
         members = known.revision.members
-        same = all(self._file(tree, manifest_path(it.actor_template)) == it.manifest for it in members)
+        same = all(
+            self._file(tree, manifest_path(member.actor_template)) == member.manifest for member in members
+        )
         return known if same else None
 
     def _file(self, tree: str, path: str) -> bytes | None:

@@ -57,10 +57,10 @@ def _pack(files: MemoryFiles) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class SkillOptions:
-    """`sources` is `--skill-sources`. `patience` limits how many seconds a poll waits for downloads."""
+    """`sources` is `--skill-sources`. `max_wait` limits how many seconds a poll waits for downloads."""
 
     sources: tuple[str, ...] = ()
-    patience: float | None = None
+    max_wait: float | None = None
 
 
 class SkillLoader:
@@ -72,7 +72,7 @@ class SkillLoader:
 
     def __init__(self, trees: TreeCache, options: SkillOptions, local: Path | None = None) -> None:
         self._sources = options.sources
-        self._downloads = None if options.patience is None else Downloads(options.patience)
+        self._downloads = None if options.max_wait is None else Downloads(options.max_wait)
         self._trees, self._local = trees, local
         self._archives: GenerationalCache[tuple[str, str], bytes] = GenerationalCache()
         self._failures: dict[object, RenderError] = {}

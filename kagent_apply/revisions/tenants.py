@@ -52,10 +52,10 @@ def _address(origin: Origin) -> str:
 
 
 class Downloads:
-    """Downloads skills in the background. One poll waits at most `patience` seconds for all of them."""
+    """Downloads skills in the background. One poll waits at most `max_wait` seconds for all of them."""
 
-    def __init__(self, patience: float) -> None:
-        self._patience = self._patience_left = patience
+    def __init__(self, max_wait: float) -> None:
+        self._max_wait = self._wait_left = max_wait
         self._jobs: dict[tuple[str, Hashable], Future[Packages]] = {}
         self._awaited: set[Future[Packages]] = set()
 
@@ -68,8 +68,8 @@ class Downloads:
             # An executor's threads would keep the server from exiting during a download.
             threading.Thread(target=_complete, args=(job, download), name="skills", daemon=True).start()
             started = time.monotonic()
-            wait([job], max(0, self._patience_left))
-            self._patience_left -= time.monotonic() - started
+            wait([job], max(0, self._wait_left))
+            self._wait_left -= time.monotonic() - started
         if job is not None:
             if job.done():
                 return job.result()
@@ -79,7 +79,7 @@ class Downloads:
     def end_poll(self) -> None:
         """Forget the finished downloads that no revision waits for, so that a failed one is tried again."""
         self._jobs = {key: job for key, job in self._jobs.items() if job in self._awaited or not job.done()}
-        self._awaited, self._patience_left = set(), self._patience
+        self._awaited, self._wait_left = set(), self._max_wait
 
 
 def _complete(job: Future[Packages], download: Callable[[], Packages]) -> None:

@@ -64,34 +64,32 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
     boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
     skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
-    skills += [  # Pinned tools reach an actor in the same way as skills.
-        LockedSkill(f"tools of {pin.server}", path, pin.digest)
-        for pin in loaded.lock.pins
-        for path in pin.used_by
-    ]
-    members = tuple(
-        PreparedMember(
-            boundary.path,
-            boundary.actor_template,
-            boundary.spec_digest,
-            loaded.manifests[boundary.actor_template],
-            egress.get(boundary.path),
-            boundary.adapter.name,
-            tuple(
-                Credential(entry.env, entry.name, entry.key, entry.optional)
-                for entry in loaded.lock.credentials
-                if entry.boundary == boundary.path and entry.env  # an EgressPolicy sets no variable
-            ),
-            {
-                skill.digest: skill.name
-                for skill in skills
-                if boundary_of.get(skill.path, "") == boundary.path
-            },
+    for pin in loaded.lock.pins:  # Pinned tools reach an actor in the same way as skills.
+        skills += [LockedSkill(f"tools of {pin.server}", path, pin.digest) for path in pin.used_by]
+    members = []
+    for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path):
+        credentials = tuple(
+            Credential(entry.env, entry.name, entry.key, entry.optional)
+            for entry in loaded.lock.credentials
+            if entry.boundary == boundary.path and entry.env  # an EgressPolicy sets no variable
         )
-        for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
-    )
+        skill_names = {
+            skill.digest: skill.name for skill in skills if boundary_of.get(skill.path, "") == boundary.path
+        }
+        members.append(
+            PreparedMember(
+                boundary.path,
+                boundary.actor_template,
+                boundary.spec_digest,
+                loaded.manifests[boundary.actor_template],
+                egress.get(boundary.path),
+                boundary.adapter.name,
+                credentials,
+                skill_names,
+            )
+        )
     labels = loaded.lock.labels
-    return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), members)
+    return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), tuple(members))
 
 
 @dataclass(frozen=True, slots=True)

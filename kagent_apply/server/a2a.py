@@ -139,7 +139,7 @@ class A2AHandlers:
         _check_history_length(request.history_length)
         instance = await self._authorize(call, request.tenant, Verb.GET)
         task = await self.conversations.get(instance, request.id)
-        if any(TRANSCRIPT_EXTENSION in it for it in call.incoming.header_values("a2a-extensions")):
+        if any(TRANSCRIPT_EXTENSION in header for header in call.incoming.header_values("a2a-extensions")):
             # As text, because protobuf would turn the integers in tool arguments into floats.
             task.metadata[TRANSCRIPT_EXTENSION] = json.dumps(
                 await self.conversations.describe(instance, task.id)

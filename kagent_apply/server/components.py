@@ -83,7 +83,7 @@ if TYPE_CHECKING:
 
 _LOGGER: Final = logging.getLogger(__name__)
 
-_DOWNLOAD_PATIENCE_SECONDS: Final = 1.0
+_DOWNLOAD_WAIT_SECONDS: Final = 1.0
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
 _APPROVAL_SECONDS: Final = 900.0
@@ -378,19 +378,19 @@ class _TemplatePreparer:
         return self.drivers(revision.target).prepare(revision, timeout)
 
 
-def open_commit_reader(settings: Settings, directory: Path, patience: float | None = None) -> CommitReader:
+def open_commit_reader(settings: Settings, directory: Path, max_wait: float | None = None) -> CommitReader:
     """Create a reader for the revisions in Git. A remote repository is cloned under `directory`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
-    skills = None if settings.echo else SkillOptions(settings.skill_sources, patience)
+    skills = None if settings.echo else SkillOptions(settings.skill_sources, max_wait)
     return CommitReader(repository, skills=skills, root=settings.project_root)
 
 
 def open_skills(
-    settings: Settings, directory: Path, patience: float | None = None
+    settings: Settings, directory: Path, max_wait: float | None = None
 ) -> RepositorySkills | None:
     """Open the Git repository from which `--cluster` reads vendored skills. Return None with `--echo`."""
     repository = open_repository(settings.repo, settings.ref, directory / "clones")
-    options = SkillOptions(settings.skill_sources, patience)
+    options = SkillOptions(settings.skill_sources, max_wait)
     return None if settings.echo else RepositorySkills(repository, settings.project_root, options)
 
 
@@ -405,15 +405,15 @@ def _open_index(
     """Create the index that tracks each agent's revision in Git or, with `--cluster`, in the cluster."""
     if not settings.cluster:
         # Whoever serves a repository on their own machine expects its agents to be ready at once.
-        patience = None if settings.embedded and local_path(settings.repo) else _DOWNLOAD_PATIENCE_SECONDS
-        reader, cache = open_commit_reader(settings, directory, patience), RevisionCache(directory / "served")
+        max_wait = None if settings.embedded and local_path(settings.repo) else _DOWNLOAD_WAIT_SECONDS
+        reader, cache = open_commit_reader(settings, directory, max_wait), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
     from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
 
     controller = Controller(
         settings,
         RevisionCache(directory / "applied"),
-        open_skills(settings, directory, _DOWNLOAD_PATIENCE_SECONDS),
+        open_skills(settings, directory, _DOWNLOAD_WAIT_SECONDS),
         store,
         drivers,
         driver if isinstance(driver, v1.V1Driver) else None,

@@ -137,14 +137,18 @@ class _Doctor:
     def check_permissions(self) -> Findings:
         api, writes = self._open_cluster(self._settings.namespaces), self._settings.cluster_writes
         lists = kubernetes.REVISIONS, kubernetes.PREPARED_TEMPLATES, kubernetes.ACTOR_TEMPLATES
-        needed = [("list", it, "") for it in lists]
+        needed = [("list", resource, "") for resource in lists]
         if writes != "nothing":
             needed.append(("list", kubernetes.HARNESSES, ""))
-            needed += [("patch", it, "status") for it in (kubernetes.REVISIONS, kubernetes.HARNESSES)]
+            needed += [
+                ("patch", resource, "status") for resource in (kubernetes.REVISIONS, kubernetes.HARNESSES)
+            ]
         if writes == "all":
             needed.append(("delete", kubernetes.ACTOR_TEMPLATES, ""))
         denied = [
-            f"{verb} `{it}{part and '/'}{part}`" for verb, it, part in needed if not api.may(verb, it, part)
+            f"{verb} `{resource}{part and '/'}{part}`"
+            for verb, resource, part in needed
+            if not api.may(verb, resource, part)
         ]
         if denied:
             raise ConfigError(f"the Kubernetes account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
@@ -184,7 +188,7 @@ class _Doctor:
         settings = self._settings
         overrides = components.model_overrides(settings)
         driver = components.open_actor_driver(
-            settings, self._scratch / "local", lambda it: it, overrides=overrides
+            settings, self._scratch / "local", lambda transport: transport, overrides=overrides
         )
         with closing(driver):
             driver.ping(_TIMEOUT_SECONDS)
@@ -211,7 +215,7 @@ class _Doctor:
         except ApplyError as error:  # `serve` itself does not read WorkerPools.
             yield Finding("skipped", error.message, "set KUBECONFIG to an account that may list WorkerPools")
             return
-        available = [it["metadata"].get("labels", {}) for it in pools if it["spec"].get("replicas")]
+        available = [pool["metadata"].get("labels", {}) for pool in pools if pool["spec"].get("replicas")]
         selectors = {
             tuple(_read_selector(member.manifest).items()): name
             for name, revision in self._revisions.items()
@@ -219,14 +223,16 @@ class _Doctor:
         }
         for selector, name in selectors.items():
             labels = ",".join(map("=".join, selector))
-            if any(it.items() >= set(selector) for it in available):
+            if any(pool_labels.items() >= set(selector) for pool_labels in available):
                 yield Finding("ok", f"a WorkerPool has the labels `{labels}`")
             else:
                 hint = f"create a WorkerPool with replicas and the labels `{labels}`"
                 yield Finding("failed", f"no WorkerPool with replicas can run agent `{name}`", hint)
 
     def check_images(self) -> Findings:
-        placeholders = sorted({image for it in self._revisions.values() for image in it.placeholder_images()})
+        placeholders = sorted(
+            {image for revision in self._revisions.values() for image in revision.placeholder_images()}
+        )
         for image in placeholders:
             hint = "set your own image and tag, then run `kagent-render upgrade`"
             yield Finding("failed", f"`{image}` has a placeholder digest (all zeros)", hint)
@@ -240,7 +246,7 @@ class _Doctor:
 
 def _require_writable(path: Path, flag: str) -> None:
     """Raise ConfigError unless `path` is writable or, if it does not exist, can be created."""
-    existing = next(it for it in (path.absolute(), *path.absolute().parents) if it.exists())
+    existing = next(ancestor for ancestor in (path.absolute(), *path.absolute().parents) if ancestor.exists())
     if not os.access(existing, os.W_OK):
         raise ConfigError(f"`{existing}` is not writable", f"change its owner, or change `{flag}`")
     if shutil.disk_usage(existing).free < _MIN_FREE_BYTES:

@@ -63,7 +63,9 @@ class RevisionHandlers:
         call.verb = Verb.LIST
         call.authenticate()
         names = sorted(self.dependencies.store.actor_templates())
-        return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
+        return api.ListNamespacesResponse(
+            namespaces=[namespace for namespace in names if call.is_allowed(Verb.LIST, namespace)]
+        )
 
     def update(self, request: api.UpdateInstanceRequest, call: RpcContext) -> api.UpdateInstanceResponse:
         """Move an instance to its agent's current revision, or only check that it can be moved."""

@@ -70,7 +70,9 @@ def _describe_validation_error(
     error: ValidationError, values: Mapping[str, RawValue]
 ) -> Iterator[ConfigError]:
     """Yield one validation error for each setting."""
-    for name, item in {str(it["loc"][0]): it for it in error.errors(include_input=False)}.items():
+    for name, item in {
+        str(problem["loc"][0]): problem for problem in error.errors(include_input=False)
+    }.items():
         message = str(item["msg"]).removeprefix("Value error, ")
         if item["type"] != "value_error":
             message = "is invalid: " + message[:1].lower() + message[1:]
@@ -144,14 +146,18 @@ def config_key(name: str) -> str:
 
 
 def _read_flags(values: Mapping[str, Any]) -> Layer:
-    return {name: RawValue(it, f"`{flag_name(name)}`") for name, it in values.items() if it is not None}
+    return {
+        name: RawValue(value, f"`{flag_name(name)}`") for name, value in values.items() if value is not None
+    }
 
 
 def _read_environment(environment: Mapping[str, str]) -> Layer:
     """Read settings from environment variables. Skip empty ones, which Helm charts use to mean "unset"."""
     variables = {name: f"{ENV_PREFIX}{name.upper()}" for name in SETTING_NAMES}
     return {
-        name: RawValue(environment[it], f"`{it}`") for name, it in variables.items() if environment.get(it)
+        name: RawValue(environment[variable], f"`{variable}`")
+        for name, variable in variables.items()
+        if environment.get(variable)
     }
 
 

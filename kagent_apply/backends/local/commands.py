@@ -109,7 +109,9 @@ def read_container(manifest: bytes) -> Container:
         spec = document["spec"]
         (container,) = spec["containers"]
         system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
-        absent = tuple(it["mountPath"] for it in container.get("volumeMounts", ()) if it["name"] in system)
+        absent = tuple(
+            mount["mountPath"] for mount in container.get("volumeMounts", ()) if mount["name"] in system
+        )
         variables = {
             str(entry["name"]): PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
             for entry in container.get("env", ())

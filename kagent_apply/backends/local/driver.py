@@ -292,7 +292,11 @@ class LocalDriver:
             variables |= options.overrides(member, variables)
         if options.tools_url:
             variables[_TOOLS_URL] = options.tools_url
-        for missing in (it for it in member.credentials if it.env not in variables and not it.optional):
+        for missing in (
+            credential
+            for credential in member.credentials
+            if credential.env not in variables and not credential.optional
+        ):
             if self._runner.uses_runtime(container):
                 raise DriverRejectedError(
                     f"the key `{missing.key}` of the Secret `{namespace}/{missing.secret}` is missing",

@@ -66,20 +66,21 @@ class RunOverrides:
         _add_skills(agents, member.skills)
         for agent in agents:
             self._override_servers(agent)
-        callers = [it for it in (*agents, config.get("compaction", {})) if "model" in it]
+        callers = [section for section in (*agents, config.get("compaction", {})) if "model" in section]
         for caller in callers:
             caller["model"] = self._override_model(caller["model"], member.adapter)
         supplied = {name for name, value in variables.items() if value != PLACEHOLDER}
         result = {CONFIG_VARIABLE: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
-        for name in (it.env for it in member.credentials if it.env.startswith(CREDENTIAL_PREFIX)):
-            if name not in result[CONFIG_VARIABLE]:  # Its server was replaced or left out.
-                result[name] = ""
+        for credential in member.credentials:
+            # The Secret of an MCP server that was replaced or left out is no longer needed.
+            if credential.env.startswith(CREDENTIAL_PREFIX) and credential.env not in result[CONFIG_VARIABLE]:
+                result[credential.env] = ""
         if self.base_url:  # The original provider is not called, so its credentials are optional.
             missing = {credential.env for credential in member.credentials} - supplied
             result |= {name: "" for name in missing if name in _KEY_VARIABLES or name.startswith("AWS_")}
         for provider in _PUBLIC_PROVIDERS:
             kind, name = provider.runtime_type, provider.key_variable
-            models = [it["model"] for it in callers if it["model"]["type"] == kind]
+            models = [caller["model"] for caller in callers if caller["model"]["type"] == kind]
             if not models or name in supplied:
                 continue
             # All agents in a process share the variable, so every one of them must use the provider's host.
@@ -100,7 +101,7 @@ class RunOverrides:
         return result
 
     def _override_servers(self, agent: dict[str, Any]) -> None:
-        entries = [(it, key == "sse_tools") for key in _TRANSPORTS for it in agent.pop(key, ())]
+        entries = [(server, key == "sse_tools") for key in _TRANSPORTS for server in agent.pop(key, ())]
         for entry, sse in entries:
             uses_sse = sse
             if endpoint := self.servers.get(entry.get("name", "")):
@@ -130,12 +131,13 @@ def walk_agents(agent: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 def _add_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) -> None:
     """Add each `--skill` skill to the top agent's configuration, unless one of `agents` already has it."""
-    known = {
-        f"sha256:{it['sha256']}"
-        for agent in agents
-        for it in agent.get("agent_plugins", {}).get("skills", ())
-    }
-    known |= {it.get("pin") for agent in agents for key in _TRANSPORTS for it in agent.get(key, ())}
+    known: set[str | None] = set()
+    for agent in agents:
+        for skill in agent.get("agent_plugins", {}).get("skills", ()):
+            known.add(f"sha256:{skill['sha256']}")
+        # Pinned tools are uploaded like skills, but the model must not be offered them as skills.
+        for transport in _TRANSPORTS:
+            known.update(server.get("pin") for server in agent.get(transport, ()))
     for digest in sorted(skills.keys() - known):
         entry = {"name": skills[digest], "sha256": digest.removeprefix("sha256:")}
         agents[0].setdefault("agent_plugins", {}).setdefault("skills", []).append(entry)

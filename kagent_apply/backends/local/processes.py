@@ -266,7 +266,11 @@ class ProcessRunner:
             if self._supervisor is None or not self._supervisor.is_alive:
                 self._supervisor = _Supervisor(self._directories.lock, self._inherited)
             supervisor = self._supervisor
-            taken = {port for it in self._processes.values() for port in (it.ports.agent, it.ports.ready)}
+            taken = {
+                port
+                for process in self._processes.values()
+                for port in (process.ports.agent, process.ports.ready)
+            }
             ports = Ports(*find_free_ports(2, taken))
             process = self._processes[name] = _Process(
                 name, ports, self._directories.log(name), Deadline.after(container.ready_seconds)

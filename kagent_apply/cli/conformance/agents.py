@@ -63,8 +63,12 @@ def render_agents(
     agents = {}
     for pair in plan.pairs:
         name = AgentName(*pair.split("/"))
-        member = next(it for it in prepare_revision(name, plan.revision(pair)).members if not it.path)
-        environment = template_variables(member) | {it.env: SECRET for it in member.credentials}
+        member = next(
+            member for member in prepare_revision(name, plan.revision(pair)).members if not member.path
+        )
+        environment = template_variables(member) | {
+            credential.env: SECRET for credential in member.credentials
+        }
         environment["KAGENT_TOOLS_URL"] = urls["dedicated"].partition("/mcp/")[0]
         # A manifest can name only a published skill, so the local one is added after rendering.
         if name.agent_template in ("skills", "team"):

@@ -195,7 +195,7 @@ async def _checkpoint(context: Context) -> None:
         context.model.requests.clear()
         context.script(Call("researcher", {"task": text}))
         await runtime.ask(text)
-        children = [it for it in context.model.requests if CHILD_PROMPT in it.system]
+        children = [request for request in context.model.requests if CHILD_PROMPT in request.system]
         return [str(request.messages) for request in (context.request(), *children)]
 
     await talk(source, before)
@@ -295,7 +295,9 @@ async def _child_lacks(server: str, tool: str, context: Context) -> None:
     request = await _delegate(context)
     require(not _find_tool(request, tool), f"the Shared agent was offered its parent's `{tool}`")
     guesses, script = [Call(context.require_tool(tool), {"task": "Try."})], context.model.script
-    context.model.script = lambda it: guesses.pop() if guesses and CHILD_PROMPT in it.system else script(it)
+    context.model.script = lambda request: (
+        guesses.pop() if guesses and CHILD_PROMPT in request.system else script(request)
+    )
     await context.runtime.send(new_message("Try again."))
     require(not context.servers[server].calls, f"the Shared agent called its parent's `{tool}`")
 
@@ -335,7 +337,7 @@ async def _approvals(context: Context) -> None:
     await context.runtime.start()
     await _decide(context, task, approved=True)
     require(
-        [it.arguments for it in calls] == [{"task": marker}], "the approved call did not run exactly once"
+        [call.arguments for call in calls] == [{"task": marker}], "the approved call did not run exactly once"
     )
     require(marker in str(context.request().messages), "the tool's result did not reach the model")
     await _decide(context, await _pause(context, marker), approved=False)
@@ -347,7 +349,12 @@ async def _output_schema(context: Context) -> None:
     task = await context.runtime.send(new_message("Count."))
     require_state(task, TASK_STATE_COMPLETED)
     require("replicas" in str(context.request().body), "the schema did not reach the model")
-    data = [MessageToDict(part.data) for it in task.artifacts for part in it.parts if part.HasField("data")]
+    data = [
+        MessageToDict(part.data)
+        for artifact in task.artifacts
+        for part in artifact.parts
+        if part.HasField("data")
+    ]
     try:
         require((data or [json.loads(reply_text(task))]) == [{"replicas": 3}], "the reply's JSON is wrong")
     except ValueError:
@@ -364,7 +371,9 @@ async def _compaction(context: Context) -> None:
     context.model.script = lambda request: summary if request.body["model"] == CHILD_MODEL else "Noted."
     for text in (first, "Go on.", "Go on."):
         await context.runtime.ask(text)
-    summarized = [it.messages for it in context.model.requests if it.body["model"] == CHILD_MODEL]
+    summarized = [
+        request.messages for request in context.model.requests if request.body["model"] == CHILD_MODEL
+    ]
     require(first in str(summarized), "the summarizer did not receive the first turn")
     require(summary in str(context.request().messages), "the summary did not reach the model")
     require(first not in str(context.request().messages), "the model still receives a summarized turn")

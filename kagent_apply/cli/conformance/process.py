@@ -37,7 +37,9 @@ def require(condition: object, problem: str) -> None:
 
 def require_state(task: Task, state: TaskState) -> None:
     """Fail the current check unless the task is in `state`."""
-    found, expected = (TaskState.Name(it).removeprefix("TASK_STATE_") for it in (task.status.state, state))
+    found, expected = (
+        TaskState.Name(value).removeprefix("TASK_STATE_") for value in (task.status.state, state)
+    )
     detail = "".join(part.text for part in task.status.message.parts)
     require(found == expected, f"the task is {found} instead of {expected}: {detail}".removesuffix(": "))
 

@@ -123,7 +123,7 @@ class _Relay:
         with suppress(OSError, IndexError):
             lines = self._log.read_text(errors="replace").strip().splitlines()
             # The error is often followed by indented usage text or a stack trace.
-            errors = [it for it in lines if "error" in it.lower() and not it[0].isspace()]
+            errors = [line for line in lines if "error" in line.lower() and not line[0].isspace()]
             problem += f": {(errors or lines)[-1][:300]}"
         for value in self._environment.values():
             problem = (
@@ -194,7 +194,7 @@ class _Connection:
                     await asyncio.sleep(0)  # A flood of output must not block the loop.
         finally:
             self.has_ended = True
-            for response in (it for it in self._waiting.values() if not it.done()):
+            for response in (future for future in self._waiting.values() if not future.done()):
                 response.set_result(_error("the server's process ended; the call may have taken effect"))
 
     def _handle(self, line: bytes) -> None:

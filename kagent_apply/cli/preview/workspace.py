@@ -61,24 +61,23 @@ class Workspace:
     def top_level_agents(self) -> list[str]:
         """Return the agents that have their own Agent object, or that no other agent uses as a sub-agent."""
         locks = {pair: self.plan.revision(pair).lock for pair in self.plan.pairs}
-        children = {
-            f"{pair.rpartition('/')[0]}/{template.name}"
-            for pair, lock in locks.items()
-            for template in lock.templates
-            if template.path
-        }
+        children: set[str] = set()
+        for pair, lock in locks.items():
+            harness = pair.rpartition("/")[0]
+            # Only the top agent of a tree has an empty path.
+            children.update(f"{harness}/{template.name}" for template in lock.templates if template.path)
         return [pair for pair, lock in locks.items() if pair not in children or lock.agent]
 
     def report_errors(self, agent: str) -> bool:
         """Print the errors that prevent the named agent from running, and return whether there are any."""
         plan = self.plan
         is_runnable = plan.writable
-        if is_runnable and any(it.is_error for it in plan.diagnostics):
+        if is_runnable and any(diagnostic.is_error for diagnostic in plan.diagnostics):
             # The preview of a lock-only project omits agents that kagent-runtime cannot run. The others work.
-            declared = [str(it.pair) for it in plan.report.pairs]
+            declared = [str(result.pair) for result in plan.report.pairs]
             is_runnable = bool(plan.pairs) and choose_agent(agent, declared) in plan.pairs
         if not is_runnable:
-            self.print_diagnostics([it for it in plan.diagnostics if it.is_error])
+            self.print_diagnostics([diagnostic for diagnostic in plan.diagnostics if diagnostic.is_error])
         return not is_runnable
 
     def report_warnings(self, pair: str) -> None:
@@ -96,16 +95,15 @@ class Workspace:
             names = printable(", ".join(sorted(ignored)))
             click.echo(f"note: without a sandbox, these Harness variables are not set: {names}", err=True)
         lock = revision.lock
-        used = {lock.harness.name, lock.pair.template, *(it.name for it in lock.templates)}
-        used.update(it.name for it in lock.inputs)
-        self.print_diagnostics(
-            [
-                it
-                for it in self.plan.diagnostics
-                if it.severity is Severity.WARNING
-                and (not it.object or (it.object.namespace == lock.pair.namespace and it.object.name in used))
-            ]
-        )
+        used = {lock.harness.name, lock.pair.template, *(template.name for template in lock.templates)}
+        used.update(source.name for source in lock.inputs)
+        warnings = []
+        for diagnostic in self.plan.diagnostics:
+            subject = diagnostic.object
+            is_relevant = not subject or (subject.namespace == lock.pair.namespace and subject.name in used)
+            if diagnostic.severity is Severity.WARNING and is_relevant:
+                warnings.append(diagnostic)
+        self.print_diagnostics(warnings)
 
     def revision(self, pair: str) -> PreparedRevision:
         """Return an agent's revision with the files of its skills, including extra ones from `--skill`."""
@@ -120,7 +118,7 @@ class Workspace:
         content, identity = dict(self.plan.skills(pair)), revision.revision
         root, *others = revision.members
         for name in sorted(
-            self.skills.keys() - {name for it in revision.members for name in it.skills.values()}
+            self.skills.keys() - {name for member in revision.members for name in member.skills.values()}
         ):
             digest, files = kagent_render.load_skill_directory(name, self.skills[name])
             content[digest] = files
@@ -133,7 +131,7 @@ class Workspace:
         names = {entry.get("name") for agent in self.configurations(pair) for entry in _bindings(agent)}
         # Only a kagent 0.x agent can use a server of another namespace.
         nearest_last = sorted(
-            self.plan.servers, key=lambda it: (it.is_used, pair.startswith(f"{it.namespace}/"))
+            self.plan.servers, key=lambda server: (server.is_used, pair.startswith(f"{server.namespace}/"))
         )
         return {server.name: server for server in nearest_last if server.name in names}
 
@@ -159,8 +157,8 @@ class Workspace:
                     yield from describe_binding(servers[entry["name"]], entry, endpoints, secrets)
                 else:
                     yield f"  {entry['params']['url'].rpartition('/')[2]} (Dedicated agent)"
-            yield from (f"  {it['name']} (Shared agent)" for it in children)
-            yield from (f"  {it['name']} (skill)" for it in skills)
+            yield from (f"  {child['name']} (Shared agent)" for child in children)
+            yield from (f"  {skill['name']} (skill)" for skill in skills)
 
     def configurations(self, pair: str) -> Iterator[dict[str, Any]]:
         """Yield the runtime configuration of an agent and of each of its sub-agents."""
@@ -173,10 +171,10 @@ class Workspace:
 
     def _read_stamps(self) -> dict[Path, object]:
         stamps: dict[Path, object] = {}
-        for path in (
-            *self.plan.watched_files(),
-            *(it for top in self.skills.values() for it in top.rglob("*")),
-        ):
+        paths = list(self.plan.watched_files())
+        for directory in self.skills.values():
+            paths += directory.rglob("*")
+        for path in paths:
             with suppress(OSError):
                 stamps[path] = (status := path.stat()).st_mtime_ns, status.st_size
         return stamps

@@ -87,8 +87,9 @@ def command(
     checked = project.check()
     tests, workspace = checked.tests, Workspace(project.path, color=color)
     _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
-    chosen = {choose_agent(it, [str(each.pair) for each in checked.pairs]) for it in agents}
-    cases = [it for it in tests.cases.values() if it.pair in chosen or not chosen]
+    declared = [str(result.pair) for result in checked.pairs]
+    chosen = {choose_agent(agent, declared) for agent in agents}
+    cases = [case for case in tests.cases.values() if case.pair in chosen or not chosen]
     if not cases and (agents or not tests.orphans):
         raise ConfigError(
             "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
@@ -96,23 +97,25 @@ def command(
     cases = _select_by_name(cases, names)
     check_names(local.mcp, workspace.plan.servers)
     local = local.with_defaults(project.path)
-    _exit_on(workspace, () if all(it.digest for it in cases) else checked.diagnostics)
+    _exit_on(workspace, () if all(case.digest for case in cases) else checked.diagnostics)
     workspace.print_diagnostics(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
     runners = {}
-    for pair in dict.fromkeys(it.pair for it in cases):
-        if (
-            previewed := next((it for it in workspace.plan.pairs if is_previewed_as(pair, it)), None)
-        ) is None:
+    for pair in dict.fromkeys(case.pair for case in cases):
+        previewed = next((name for name in workspace.plan.pairs if is_previewed_as(pair, name)), None)
+        if previewed is None:
             _exit_on(workspace, workspace.plan.diagnostics)
             raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
         workspace.report_warnings(previewed)
         runners[pair] = AgentRunner(workspace, previewed, local)
-    _exit_on(workspace, deduplicate(error for it in cases for error in runners[it.pair].validate(it)))
+    invalid: list[Diagnostic] = []
+    for case in cases:
+        invalid += runners[case.pair].validate(case)
+    _exit_on(workspace, deduplicate(invalid))
     if (config := checked.report.root.config) and config.locks_only:
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
-    if any(it.replaces_model for it in runners.values()):
+    if any(runner.replaces_model for runner in runners.values()):
         click.echo(
             "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date;"
             " to avoid that, pass `--model ''` or put the model in the ModelConfig",
@@ -156,7 +159,7 @@ def _select_by_name(cases: list[AgentCase], names: Sequence[str]) -> list[AgentC
 
 def _exit_on(workspace: Workspace, diagnostics: Sequence[Diagnostic]) -> None:
     """Print the errors among `diagnostics` and exit, if there are any."""
-    if errors := [it for it in diagnostics if it.is_error]:
+    if errors := [diagnostic for diagnostic in diagnostics if diagnostic.is_error]:
         workspace.print_diagnostics(errors)
         raise click.exceptions.Exit(ExitCode.FINDINGS)
 
@@ -186,7 +189,7 @@ def _run_cases(
         *columns, console=Console(soft_wrap=True), transient=True, disable=not is_shown
     ) as progress:
         bar = progress.add_task("Testing", total=len(cases) * repeat)
-        for pair in dict.fromkeys(it.pair for it in cases):
+        for pair in dict.fromkeys(case.pair for case in cases):
             errors = 0
             with runners[pair].start() as session:
                 for outcome in (Outcome(case, threshold) for case in cases if case.pair == pair):
@@ -200,7 +203,8 @@ def _run_cases(
                         tests.write(outcome.case.path, format_transcript(outcome.transcript))
                     outcomes.append(outcome)
                     click.echo("\n".join(_format_outcome(outcome, Style(colored))), sys.stdout, color=colored)
-                    if (errors := errors + 1 if outcome.error else 0) == _MAX_ERRORS_IN_A_ROW:
+                    errors = errors + 1 if outcome.error else 0
+                    if errors == _MAX_ERRORS_IN_A_ROW:
                         break
 
 
@@ -211,26 +215,27 @@ def _verdict(outcome: Outcome) -> str:
 def _format_outcome(outcome: Outcome, style: Style) -> Iterator[str]:
     case, verdict, runs = outcome.case, _verdict(outcome), outcome.runs
     sign = {"passed": style.good("✓"), "failed": style.bad("✗"), "error": style.bad("!")}[verdict]
-    rate = f"{sum(it.passed for it in runs)} of {len(runs)} runs passed, " if len(runs) > 1 else ""
+    rate = f"{sum(run.passed for run in runs)} of {len(runs)} runs passed, " if len(runs) > 1 else ""
     usage = f"({rate}{outcome.seconds:.1f}s, {plural(outcome.input_tokens + outcome.output_tokens, 'token')})"
     yield f"{sign} {printable(f'{case.agent}: {case.spec.name}')} {style.dim(usage)}"
     if outcome.error:
         yield printable(f"    error: {outcome.error}")
     elif verdict == "failed":
-        yield from (printable(f"    {it}") for it in (*outcome.transcript.failures, f"see {case.path}"))
+        yield from (printable(f"    {line}") for line in (*outcome.transcript.failures, f"see {case.path}"))
 
 
 def _summarize(outcomes: Sequence[Outcome], current: int, skipped: int) -> str:
     counts = Counter(map(_verdict, outcomes))
     parts = {"passed": counts["passed"], "failed": counts["failed"], "without a result": counts["error"]}
     parts |= {"not run": skipped, "already current": current}
-    sent, received = sum(it.input_tokens for it in outcomes), sum(it.output_tokens for it in outcomes)
+    sent = sum(outcome.input_tokens for outcome in outcomes)
+    received = sum(outcome.output_tokens for outcome in outcomes)
     usage = f"; tokens: {sent:,} in, {received:,} out" if outcomes else ""
     return ", ".join(f"{count} {label}" for label, count in parts.items() if count) + usage
 
 
 def _write_junit(path: Path, cases: Sequence[AgentCase], outcomes: Sequence[Outcome]) -> None:
-    root, by_path = ElementTree.Element("testsuites"), {it.case.path: it for it in outcomes}
+    root, by_path = ElementTree.Element("testsuites"), {outcome.case.path: outcome for outcome in outcomes}
     suite = ElementTree.SubElement(root, "testsuite", name="kagent-apply test", tests=str(len(cases)))
     for case in cases:
         item = ElementTree.SubElement(suite, "testcase", classname=case.agent, name=printable(case.spec.name))

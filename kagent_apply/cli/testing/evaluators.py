@@ -101,7 +101,9 @@ class NotCalled(AnyEvaluator):
 
     def evaluate(self, ctx: Context) -> EvaluationReason:
         """Look for a call."""
-        called = any(it["name"] == self.tool and it["status"] != "denied" for it in ctx.attributes["calls"])
+        called = any(
+            call["name"] == self.tool and call["status"] != "denied" for call in ctx.attributes["calls"]
+        )
         return EvaluationReason(not called, f"`{self.tool}` was called")
 
 
@@ -113,7 +115,7 @@ class ApprovalRequested(AnyEvaluator):
 
     def evaluate(self, ctx: Context) -> EvaluationReason:
         """Look for a request."""
-        asked = any(it["name"] == self.tool and it["approval"] for it in ctx.attributes["calls"])
+        asked = any(call["name"] == self.tool and call["approval"] for call in ctx.attributes["calls"])
         return EvaluationReason(asked, f"the agent did not ask to call `{self.tool}`")
 
 
@@ -138,7 +140,7 @@ _OURS: Final = (Matches, JsonField, Called, NotCalled, ApprovalRequested, MaxTok
 _NAMES: Final = (
     *("Contains", "Equals", "EqualsExpected", "LLMJudge", "MaxDuration"),
     *("ToolCorrectness", "ArgumentCorrectness", "TrajectoryMatch", "MaxToolCalls"),
-    *(it.__name__ for it in _OURS),
+    *(evaluator.__name__ for evaluator in _OURS),
 )
 """The supported evaluators. Other evaluators need data that transcripts lack, or cannot pass or fail."""
 
@@ -197,7 +199,7 @@ async def evaluate(
         expected_output=case.expected_output,
         output=turns[-1]["answer"],
         duration=seconds,
-        _span_tree=SpanTree(nodes_by_id={it.node_key: it for it in _build_spans(calls)}),
+        _span_tree=SpanTree(nodes_by_id={span.node_key: span for span in _build_spans(calls)}),
         attributes={"calls": calls},
         metrics={"tokens": tokens},
     )
@@ -221,7 +223,7 @@ def _describe_for_judge(turn: Json) -> Json:
 def _build_spans(calls: Sequence[Json]) -> Iterator[SpanNode]:
     """Convert tool calls to tracing spans, the form in which pydantic-evals' tool evaluators read them."""
     yield _span(1, "invoke_agent", {"gen_ai.operation.name": "invoke_agent"})
-    for number, call in enumerate((it for it in calls if it["status"] != "denied"), 2):
+    for number, call in enumerate((call for call in calls if call["status"] != "denied"), 2):
         attributes = {
             "gen_ai.tool.name": call["name"],
             "gen_ai.tool.call.arguments": json.dumps(call["arguments"]),

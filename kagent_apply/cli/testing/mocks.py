@@ -67,7 +67,7 @@ class MockServers:
                 about = {"name": server, "version": __version__}
                 result = {"protocolVersion": version, "capabilities": {"tools": {}}, "serverInfo": about}
             case {"method": "tools/list"}:
-                result = {"tools": [it.definition for it in self.pins[server].tools.values()]}
+                result = {"tools": [tool.definition for tool in self.pins[server].tools.values()]}
             case {"method": "tools/call", "params": params}:
                 mock = self._choose(server, params["name"], params.get("arguments") or {})
                 value = mock.result if mock.error is None else mock.error
@@ -82,10 +82,13 @@ class MockServers:
     def _choose(self, server: str, tool: str, arguments: Mapping[str, Any]) -> Mock:
         """Choose a tool call's mock. Mocks with the same `when` are used in order; the last one repeats."""
         mocks = self._mocks.get(f"{server}/{tool}", self._mocks.get(tool, ()))
-        first = next((it for it in mocks if it.when.items() <= arguments.items()), None)
+        first = next((mock for mock in mocks if mock.when.items() <= arguments.items()), None)
         if first is None:
             self.unmocked.append(f"{tool} {json.dumps(arguments, ensure_ascii=False, sort_keys=True)}")
             return Mock(error="The test has no mock for this call.")
-        series, key = [it for it in mocks if it.when == first.when], (f"{server}/{tool}", repr(first.when))
+        series, key = (
+            [mock for mock in mocks if mock.when == first.when],
+            (f"{server}/{tool}", repr(first.when)),
+        )
         self._uses[key] += 1
         return series[min(self._uses[key], len(series)) - 1]

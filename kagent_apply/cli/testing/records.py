@@ -29,9 +29,11 @@ _NO_DATA: Final = {"error": "No data is available for this call."}
 
 def walk_calls(turns: Iterable[Json]) -> Iterator[Json]:
     """Yield every call, including those of Dedicated agents. Loading a skill appears as `load_skill`."""
-    for call in (call for turn in turns for call in turn["calls"]):
-        yield _name_skill(call)
-        yield from walk_calls([call["turn"]] if "turn" in call else ())
+    for turn in turns:
+        for call in turn["calls"]:
+            yield _name_skill(call)
+            if "turn" in call:
+                yield from walk_calls([call["turn"]])
 
 
 def _name_skill(call: Json) -> Json:
@@ -98,17 +100,22 @@ def save_case(
         )
     checked = kagent_render.Project.open(project).check()
     names, tests = checked.report.names, checked.tests
-    agent = next((names.format(it.pair) for it in checked.pairs if is_previewed_as(str(it.pair), pair)), pair)
+    agent = next(
+        (names.format(result.pair) for result in checked.pairs if is_previewed_as(str(result.pair), pair)),
+        pair,
+    )
     path = "/".join([TEST_DIRECTORY, *map(file_name, agent.split("/")), f"{file_name(name)}.yaml"])
-    taken = {file_name(it.spec.name) for it in tests.cases.values() if it.agent == agent}
+    taken = {file_name(case.spec.name) for case in tests.cases.values() if case.agent == agent}
     if file_name(name) in taken or (project / path).exists():
         raise ConfigError(f"the agent already has a test named `{file_name(name)}`", "choose another name")
     calls = list(walk_calls(turns))
     approvals = {
-        it["name"]: "approve" if it["approval"]["approved"] else "deny" for it in calls if it["approval"]
+        call["name"]: "approve" if call["approval"]["approved"] else "deny"
+        for call in calls
+        if call["approval"]
     }
     inputs = {
-        "messages": [it["message"] for it in turns],
+        "messages": [turn["message"] for turn in turns],
         "tools": _build_mocks(calls, offered),
         "approvals": approvals,
     }
@@ -146,16 +153,21 @@ def is_previewed_as(pair: str, previewed: str) -> bool:
 def _build_mocks(calls: Sequence[Json], offered: Mapping[str, PinnedTool]) -> Json:
     """Build a mock from each tool result. Add `when` conditions if a tool's calls had different arguments."""
     by_tool = defaultdict[str, list[Json]](list)
-    for call in (it for it in calls if it["kind"] == "tool" and it["status"] in ("completed", "failed")):
-        is_shared = any(it["name"] == call["name"] and it["server"] != call["server"] for it in calls)
+    for call in calls:
+        if call["kind"] != "tool" or call["status"] not in ("completed", "failed"):
+            continue
+        # If two servers have a tool of this name, the mock must name its server.
+        is_ambiguous = any(
+            other["name"] == call["name"] and other["server"] != call["server"] for other in calls
+        )
         mock = {
             "when": call["arguments"],
             "error" if call["status"] == "failed" else "result": call["result"],
         }
-        by_tool[f"{call['server']}/{call['name']}" if is_shared else call["name"]].append(mock)
+        by_tool[f"{call['server']}/{call['name']}" if is_ambiguous else call["name"]].append(mock)
     for mocks in by_tool.values():
-        mocks.sort(key=lambda it: -len(it["when"]))  # The first match wins.
-        if all(it["when"] == mocks[0]["when"] for it in mocks):
+        mocks.sort(key=lambda mock: -len(mock["when"]))  # The first match wins.
+        if all(mock["when"] == mocks[0]["when"] for mock in mocks):
             for mock in mocks:
                 del mock["when"]
     # Another lookup is harmless. A tool that changes something keeps failing the test if it has no mock.

@@ -107,7 +107,7 @@ class AgentRunner:
                 pins[name] = ToolPin(self._servers[name].namespace, name, tools)
         self._mocks = MockServers(pins)
         self._agents = list(workspace.configurations(pair))
-        self._models = sorted({it["model"]["model"] for it in self._agents})
+        self._models = sorted({agent["model"]["model"] for agent in self._agents})
 
     @property
     def replaces_model(self) -> bool:
@@ -122,8 +122,8 @@ class AgentRunner:
         tools = [(server, name) for server, pin in self._mocks.pins.items() for name in pin.tools]
         plain, inputs = [name for _, name in tools], case.spec.inputs
         mockable = [*plain, *map("/".join, tools)]
-        uses = [((*case.field, "inputs", "tools", it), it, mockable) for it in inputs.tools]
-        uses += [((*case.field, "inputs", "approvals", it), it, plain) for it in inputs.approvals]
+        uses = [((*case.field, "inputs", "tools", tool), tool, mockable) for tool in inputs.tools]
+        uses += [((*case.field, "inputs", "approvals", tool), tool, plain) for tool in inputs.approvals]
         callable_names = [*plain, "load_skill", *self._list_sub_agents()]
         for place, spec in case.evaluators.items():
             try:
@@ -160,8 +160,10 @@ class AgentRunner:
 
     def _list_sub_agents(self) -> Iterator[str]:
         for agent in self._agents:
-            yield from (it["name"] for it in agent.get("sub_agents", ()))
-            dedicated = (it["params"]["url"] for it in agent.get("http_tools", ()) if "name" not in it)
+            yield from (child["name"] for child in agent.get("sub_agents", ()))
+            dedicated = (
+                server["params"]["url"] for server in agent.get("http_tools", ()) if "name" not in server
+            )
             yield from (url.rpartition("/")[2].replace("-", "_") for url in dedicated)
 
     @contextmanager
@@ -184,7 +186,7 @@ class AgentRunner:
         turns = self._converse(session, case.spec.inputs)
         seconds = time.monotonic() - start
         sent, total = (
-            sum((it["usage"] or {}).get(key, 0) for it in turns) for key in ("inputTokens", "totalTokens")
+            sum((turn["usage"] or {}).get(key, 0) for turn in turns) for key in ("inputTokens", "totalTokens")
         )
         outcome.seconds += seconds
         outcome.input_tokens += sent
@@ -193,11 +195,11 @@ class AgentRunner:
         evaluators = list(map(self._attach_judge, load_evaluators(case.spec, case.evaluators.values())))
         expected = {
             *case.spec.inputs.approvals,
-            *(it.tool for it in evaluators if isinstance(it, ApprovalRequested)),
+            *(evaluator.tool for evaluator in evaluators if isinstance(evaluator, ApprovalRequested)),
         }
-        asked = {it["name"] for it in walk_calls(turns) if it["approval"]}
-        failures = [f"no mock for {it}" for it in sorted(set(self._mocks.unmocked))]
-        failures += (f"unexpected request to approve `{it}`" for it in sorted(asked - expected))
+        asked = {call["name"] for call in walk_calls(turns) if call["approval"]}
+        failures = [f"no mock for {call}" for call in sorted(set(self._mocks.unmocked))]
+        failures += (f"unexpected request to approve `{tool}`" for tool in sorted(asked - expected))
         if turns[-1]["state"] != "COMPLETED":
             failures.append(
                 f"the turn did not complete: {(turns[-1]['failure'] or {}).get('reason', 'APPROVAL_LOOP')}"
@@ -235,7 +237,7 @@ class AgentRunner:
             for _ in range(_MAX_APPROVAL_ROUNDS):
                 if not (calls := pending_calls(task.status)):
                     break
-                decisions = [Decision(it, inputs.approvals.get(it.name) == "approve") for it in calls]
+                decisions = [Decision(call, inputs.approvals.get(call.name) == "approve") for call in calls]
                 task = client.send(*instance, decisions, task_id=task.id)
             turns.append(client.get_turn(*instance, task.id))
             if turns[-1]["state"] != "COMPLETED":
@@ -259,14 +261,20 @@ class AgentRunner:
         variables: dict[str, str] = {
             CONFIG_VARIABLE: read_container(member.manifest).environment[CONFIG_VARIABLE]
         }
-        variables |= {it.env: key for it in member.credentials if (key := self._secrets.get(namespace, it))}
+        variables |= {
+            credential.env: key
+            for credential in member.credentials
+            if (key := self._secrets.get(namespace, credential))
+        }
         variables |= RunOverrides(self._model, self._base_url, os.environ)(member, variables)
         config = parse_config(variables).model
         config = config.model_copy(update={"model": name.removeprefix(f"{config.type}:") or config.model})
         # Provider SDKs read keys from the environment. The repository chooses the URL, so they must not
         # find the user's own.
         keys = {
-            it: key for it, key in variables.items() if it.endswith("_API_KEY") or it.startswith(_AWS_KEYS)
+            variable: key
+            for variable, key in variables.items()
+            if variable.endswith("_API_KEY") or variable.startswith(_AWS_KEYS)
         }
         with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
             models = [

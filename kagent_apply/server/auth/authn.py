@@ -144,7 +144,7 @@ class AuthenticatorChain:
     def authenticate(self, credentials: Credentials) -> Caller:
         """Return the caller, or raise `UnauthenticatedError` or `AuthenticationUnavailableError`."""
         by_token = credentials.bearer is not None and any(method.uses_token for method in self.methods)
-        for method in (it for it in self.methods if it.uses_token is by_token):
+        for method in (method for method in self.methods if method.uses_token is by_token):
             result = method.identify(credentials)
             if isinstance(result, Caller):
                 return result

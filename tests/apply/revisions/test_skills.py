@@ -89,7 +89,7 @@ def test_slow_download_delays_only_its_own_revision(tmp_path: Path, download: Mo
     )
     files = {path.split("/", 3)[3]: PackageFile(data) for path, data in committed if "/sha256-" in path}
     download.side_effect = lambda *_: answered.wait(60) and Package(files)
-    index = _open_index(tmp_path, patience=0)
+    index = _open_index(tmp_path, max_wait=0)
 
     def serving() -> list[bool]:
         index.refresh()
