@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, Size, alternate, ratio_result, run
-from kagent_apply.cli.conformance.model import scripted_model
+from kagent_apply.conformance.model import scripted_model
 
 BUDGET = 2.5
 TEST_BUDGET = 5

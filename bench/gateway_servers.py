@@ -108,8 +108,8 @@ async def sdk(address: str, database: str) -> list[Any]:
 def gateway(address: str, repository: str, state: str) -> None:
     """Run the real server, with the connection to every actor redirected to the source."""
     from kagent_apply import Settings, serve
+    from kagent_apply.backends.driver import Route
     from kagent_apply.backends.local.driver import LocalDriver
-    from kagent_apply.backends.substrate.driver import Route
 
     settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
     gc.set_threshold(20_000)  # as in the `kagent-apply` command

@@ -20,7 +20,7 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import suggest
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.run import Development
+    from kagent_apply.cli.development import Development
 
 _HELP: Final = """\
 /new             start a new conversation

@@ -10,91 +10,31 @@ import json
 import os
 import re
 import shlex
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields, replace
+from collections.abc import Callable
+from dataclasses import asdict, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 import kagent_render
-from kagent_apply.cli.preview.servers import McpOptions, check_names
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.preview.flags import HTTP_URL, LocalFlags, has_credential
+from kagent_apply.preview.servers import check_names
 from kagent_render.common.console import Command, option_section, path_option
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.manifests.credentials import format_command, may_be_credential
 
 if TYPE_CHECKING:
     from kagent_render import Project
 
-_URL = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
 
-
-@dataclass(frozen=True, slots=True)
-class LocalFlags:
-    """The values of `--model`, `--mcp` and the related options. None means that an option was not given."""
-
-    model: str | None = None
-    base_url: str | None = None
-    secrets: Path | None = None
-    mcp: Mapping[str, str] = field(default_factory=dict)
-    mcp_env: Sequence[str] = field(default=(), repr=False)
-    mcp_secrets: Sequence[str] = ()
-    no_defaults: bool = False
-
-    def with_defaults(self, project: Path) -> LocalFlags:
-        """Fill in the options that were saved for a project. Raise ConfigError if they are unreadable."""
-        saved = None if self.no_defaults else _read_saved().get(str(project.resolve()))
-        if saved is None:
-            return self
-        click.echo("note: using the options saved by `kagent-apply defaults`", err=True)
-        return self.override(saved)
-
-    def override(self, saved: LocalFlags) -> LocalFlags:
-        """Return `saved`, changed by the options that were given."""
-        variables = {entry.partition("=")[0]: entry for entry in (*saved.mcp_env, *self.mcp_env)}
-        # Permission to receive a server's Secrets was given to the saved URL, not to a new one.
-        still_trusted = set(saved.mcp_secrets) - self.mcp.keys()
-        return LocalFlags(
-            saved.model if self.model is None else self.model,
-            saved.base_url if self.base_url is None else self.base_url,
-            self.secrets or saved.secrets,
-            {**saved.mcp, **self.mcp},
-            list(variables.values()),
-            sorted({*still_trusted, *self.mcp_secrets}),
-        )
-
-    def select_servers(self, names: Collection[str]) -> McpOptions:
-        """Return the replacements of the named MCP servers. Raise ConfigError if they lack a variable."""
-        replacements, variables = {name: value for name, value in self.mcp.items() if name in names}, {}
-        for entry in self.mcp_env if replacements else ():
-            name, has_value, value = entry.partition("=")
-            if not has_value and name not in os.environ:
-                raise ConfigError(f"the variable `{name}` of `--mcp-env` is not set", "export it")
-            variables[name] = value if has_value else os.environ[name]
-        return McpOptions(replacements, variables, self.mcp_secrets)
-
-    def to_arguments(self) -> Iterator[str]:
-        """Convert the options back to command-line arguments, omitting values that may be credentials."""
-        for flag, value in (
-            ("--model", self.model),
-            ("--base-url", self.base_url),
-            ("--secrets", self.secrets),
-        ):
-            yield from (flag, str(value)) if value else ()
-        for name, value in self.mcp.items():
-            shown = value.partition("?")[0] if _URL.match(value) else format_command(shlex.split(value))
-            yield from ("--mcp", f"{name}={shown}")
-        for entry in self.mcp_env:
-            yield from ("--mcp-env", entry.partition("=")[0] if _has_credential(entry) else entry)
-        for name in self.mcp_secrets:
-            yield from ("--mcp-secrets", name)
-        yield from ["--no-defaults"] if self.no_defaults else ()
-
-
-def _has_credential(variable: str) -> bool:
-    name, _, value = variable.partition("=")
-    return bool(value) and may_be_credential(name, value)
+def with_defaults(local: LocalFlags, project: Path) -> LocalFlags:
+    """Fill in the options that were saved for a project. Raise ConfigError if they are unreadable."""
+    saved = None if local.no_defaults else _read_saved().get(str(project.resolve()))
+    if saved is None:
+        return local
+    click.echo("note: using the options saved by `kagent-apply defaults`", err=True)
+    return local.override(saved)
 
 
 def _settings_file() -> Path:
@@ -121,7 +61,7 @@ def _read_saved() -> dict[str, LocalFlags]:
 
 
 def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str | None) -> str | None:
-    if value and not _URL.fullmatch(value):
+    if value and not HTTP_URL.fullmatch(value):
         raise click.BadParameter("expected a URL without credentials, such as `http://localhost:11434/v1`")
     return value
 
@@ -144,14 +84,14 @@ def _check_servers(flags: LocalFlags) -> None:
     for name, value in flags.mcp.items():
         try:
             is_url = re.match(r"\w+://", value)
-            is_valid = bool(_URL.fullmatch(value.partition("?")[0]) if is_url else shlex.split(value))
+            is_valid = bool(HTTP_URL.fullmatch(value.partition("?")[0]) if is_url else shlex.split(value))
         except ValueError:
             is_valid = False
         if not is_valid:
             message = f"`{name}` needs an HTTP URL without credentials, or a command with balanced quotes"
             raise click.BadParameter(message, param_hint="--mcp")
     for name in flags.mcp_secrets:
-        if not _URL.match(flags.mcp.get(name, "")):
+        if not HTTP_URL.match(flags.mcp.get(name, "")):
             raise click.BadParameter(f"`{name}` also needs `--mcp {name}=URL`", param_hint="--mcp-secrets")
 
 
@@ -195,7 +135,7 @@ def open_project(path: Path) -> Project:
     """Open the one project at `path`. Raise ConfigError or RenderError if there is not exactly one."""
     projects = kagent_render.Project.discover(path)
     if len(projects) > 1:
-        options = ", ".join(f"`--path {shlex.quote(os.path.relpath(each.path))}`" for each in projects)
+        options = ", ".join(f"`--path {shlex.quote(os.path.relpath(project.path))}`" for project in projects)
         raise ConfigError(f"`{path}` contains {len(projects)} projects", printable(f"pass one of {options}"))
     return projects[0] if projects else kagent_render.Project.open(path)  # `open` reports that there is none
 
@@ -211,7 +151,7 @@ def command(path: Path, clear: bool, local: LocalFlags) -> None:
     project, projects = open_project(path), _read_saved()
     if local.mcp:
         check_names(local.mcp, project.preview(kagent_render.Options(offline=True)).servers)
-    if any(map(_has_credential, local.mcp_env)):
+    if any(map(has_credential, local.mcp_env)):
         raise ConfigError("a value of `--mcp-env` may be a credential", "export it, and pass only its name")
     key = str(project.path.resolve())
     before = projects.pop(key, LocalFlags())

@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, GetAgentInstanceResponse
-from kagent_apply.cli.names import resolve_agent, resolve_namespace
+from kagent_apply.cli.names import resolve_namespace
 from kagent_apply.cli.options import ClientContext, client_command, instance_argument, limit_option
 from kagent_apply.cli.output import (
     format_instance,
@@ -22,6 +22,7 @@ from kagent_apply.cli.output import (
 )
 from kagent_apply.cli.updates import find_outdated
 from kagent_apply.errors import RequestError
+from kagent_apply.names import resolve_agent
 from kagent_render.common.diagnostics.text import printable
 
 request_id_option = click.option(
@@ -70,7 +71,7 @@ def create(context: ClientContext, agent: str, template: str, harness: str, requ
     source = click.get_current_context().get_parameter_source("namespace")
     if source is ParameterSource.COMMANDLINE and agent.count("/") == 2 and agent.split("/")[0] != namespace:
         raise click.UsageError(f"`{agent}` is not in the namespace `{namespace}`")
-    namespace, harness, template = resolve_agent(context.client, context.namespace, agent)
+    namespace, harness, template = resolve_agent(context.client.list_revisions, context.namespace, agent)
     instance = context.client.create(
         namespace,
         harness=harness,

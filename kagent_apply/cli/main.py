@@ -53,8 +53,6 @@ COMMANDS: Final = {
 """The commands and their one-line help, by heading, in display order."""
 
 _LOCATIONS: Final = {
-    "conformance": "conformance.command:command",
-    "test": "testing.command:command",
     "doctor": "serve:doctor",
     "create": "instances:create",
     "chat": "conversations:chat",

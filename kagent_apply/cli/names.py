@@ -1,63 +1,20 @@
-"""Resolve the short forms of agent names, instance IDs, checkpoint IDs and namespaces."""
+"""Resolve the short forms of instance IDs, checkpoint IDs and namespaces."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.errors import ConfigError, RequestError
-from kagent_render.common.diagnostics.model import AgentNames, PairRef
+from kagent_apply.names import format_candidates, matches_agent, shorten_names
 from kagent_render.common.diagnostics.text import printable
 
 if TYPE_CHECKING:
     from kagent_apply.client import Client
 
 _MIN_SHORT_ID: Final = 4
-_MAX_CHOICES: Final = 10
 _UUID_GROUPS: Final = [8, 4, 4, 4, 12]
-
-
-def choose_agent(name: str, pairs: Sequence[str]) -> str:
-    """Return the `namespace/harness/template` in `pairs` that matches the full or short agent name `name`.
-
-    An empty `name` matches every agent. Raises `ConfigError` unless there is exactly one match.
-    """
-    matches = [pair for pair in pairs if not name or matches_agent(name, pair)]
-    if len(matches) == 1:
-        return matches[0]
-    if matches:
-        message = f"`{name}` matches {len(matches)} agents" if name else "an agent name is required"
-        raise ConfigError(message, _format_choices(shorten_names(matches)))
-    hint = _format_choices(shorten_names(pairs)) if pairs else "run `kagent-render check`"
-    raise ConfigError(f"there is no agent named `{printable(name)}`" if name else "there are no agents", hint)
-
-
-def shorten_names(pairs: Sequence[str]) -> list[str]:
-    """Shorten each `namespace/harness/name` to `namespace/name`, unless that would be ambiguous."""
-    references = [PairRef(*pair.split("/", 2)) for pair in pairs]
-    return list(map(AgentNames(references).format, references))
-
-
-def resolve_agent(client: Client, namespace: str, name: str, *, verify: bool = False) -> list[str]:
-    """Return the namespace, Harness and AgentTemplate that an agent name refers to.
-
-    A short name such as `assistant` is looked up on the server. A full `namespace/harness/template` is parsed
-    without a lookup, unless `verify` is set.
-    """
-    is_full = name.count("/") == 2
-    if verify or not is_full:
-        pairs = client.list_revisions(name.partition("/")[0] if is_full else namespace).pairs
-        if not pairs:
-            raise ConfigError(
-                "the server has no agents that you may list",
-                "check the namespace and the server's `--policy`, or run `kagent-apply doctor`",
-            )
-        name = choose_agent(
-            name, [f"{pair.namespace}/{pair.harness}/{pair.agent_template}" for pair in pairs]
-        )
-    return name.split("/")
 
 
 def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
@@ -88,7 +45,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     if len(matches) > 1:
         agents = shorten_names([_agent_name(instance) for instance in matches])
         choices = [f"{instance.id}  {agent}" for instance, agent in zip(matches, agents, strict=True)]
-        raise ConfigError(f"`{name}` matches {len(matches)} instances", _format_choices(choices))
+        raise ConfigError(f"`{name}` matches {len(matches)} instances", format_candidates(choices))
     return matches[0].namespace, matches[0].id
 
 
@@ -123,7 +80,7 @@ def _match_one(name: str, candidates: set[tuple[str, str]], plural: str) -> tupl
     matches = sorted((namespace, full) for namespace, full in candidates if matches_id(name, full))
     if len(matches) > 1:
         raise ConfigError(
-            f"`{name}` matches {len(matches)} {plural}", _format_choices([full for _, full in matches])
+            f"`{name}` matches {len(matches)} {plural}", format_candidates([full for _, full in matches])
         )
     return matches[0] if matches else None
 
@@ -135,7 +92,7 @@ def resolve_namespace(client: Client, namespace: str) -> str:
     """
     names = [namespace] if namespace else client.list_namespaces()
     if len(names) != 1:
-        raise ConfigError("`--namespace` is required", _format_choices(names) if names else None)
+        raise ConfigError("`--namespace` is required", format_candidates(names) if names else None)
     return names[0]
 
 
@@ -153,16 +110,3 @@ def _is_full_id(name: str) -> bool:
 
 def _agent_name(instance: AgentInstance) -> str:
     return f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}"
-
-
-def matches_agent(name: str, pair: str) -> bool:
-    """Return whether `name` is the full or a short name of `namespace/harness/template`."""
-    namespace, harness, template = pair.split("/", 2)
-    return name in (pair, template, f"{harness}/{template}", f"{namespace}/{template}")
-
-
-def _format_choices(choices: Sequence[str]) -> str:
-    lines = ["choose one of:", *map(printable, choices[:_MAX_CHOICES])]
-    if len(choices) > _MAX_CHOICES:
-        lines.append(f"and {len(choices) - _MAX_CHOICES} more")
-    return "\n    ".join(lines)

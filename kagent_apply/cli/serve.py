@@ -14,9 +14,10 @@ from typing import Any, Final
 import click
 
 import kagent_render
-from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
-from kagent_apply.cli.preview.servers import McpOptions, check_names, open_replacements
+from kagent_apply.cli.defaults import local_options, open_project, with_defaults
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.preview.flags import LocalFlags
+from kagent_apply.preview.servers import McpOptions, check_names, open_replacements
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
@@ -156,7 +157,7 @@ def _load_settings(
     if project:
         if local.mcp:
             check_names(local.mcp, project.preview(kagent_render.Options(offline=True)).servers)
-        local = local.with_defaults(project.path)
+        local = with_defaults(local, project.path)
         unset = [name for name in _LOCAL_SETTINGS if name not in settings.model_fields_set]
         settings = settings.model_copy(
             update={name: value for name in unset if (value := getattr(local, name))}

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 import click
 
 import kagent_render
-from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
-from kagent_apply.cli.preview.servers import check_names, list_tools, open_replacements
+from kagent_apply.cli.defaults import local_options, open_project, with_defaults
 from kagent_apply.errors import ConfigError
+from kagent_apply.preview.flags import LocalFlags
+from kagent_apply.preview.servers import check_names, list_tools, open_replacements
 from kagent_render.common.console import Command, ExitCode, path_option, print_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import printable
@@ -99,7 +100,7 @@ def _select(
     by_default: Callable[[ToolServer], bool],
 ) -> tuple[list[ToolServer], LocalFlags]:
     """Return the MCP servers in `names`, or else those that `by_default` accepts, and the options to use."""
-    settings = local.with_defaults(project.path)
+    settings = with_defaults(local, project.path)
     plan = project.preview(kagent_render.Options(offline=True))
     if plan.servers:
         check_names([*names, *local.mcp], plan.servers)

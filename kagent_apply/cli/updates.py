@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 import click
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
-from kagent_apply.cli.names import resolve_agent
 from kagent_apply.cli.options import ClientContext, client_command
 from kagent_apply.cli.output import serialize_values, shorten_revision
 from kagent_apply.errors import RequestError
+from kagent_apply.names import resolve_agent
 from kagent_render.common.console import ExitCode, print_error
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
     if agent:
-        wanted = tuple(resolve_agent(context.client, context.namespace, agent, verify=True))
+        wanted = tuple(resolve_agent(context.client.list_revisions, context.namespace, agent, verify=True))
         listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
         outdated = find_outdated(
             context.client, wanted[0], (instance for instance in listed if _agent(instance) == wanted)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import DriverLookup
+from kagent_apply.backends.driver import DriverLookup
 from kagent_apply.background import FailureLog
 from kagent_apply.controller.applied import AppliedRevision, AppliedState, ClusterSource, Failure
 from kagent_apply.controller.client import Kubernetes, KubernetesError, load_configuration

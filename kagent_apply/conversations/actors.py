@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 import grpc
 
-from kagent_apply.backends.substrate.driver import (
+from kagent_apply.backends.driver import (
     Actor,
     ActorDriver,
     ActorName,

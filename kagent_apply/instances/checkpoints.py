@@ -8,7 +8,7 @@ from functools import partial
 from threading import Event, Thread
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.background import FailureLog
 from kagent_apply.instances.errors import (
     OperationError,

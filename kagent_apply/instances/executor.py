@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from threading import Event, Lock, Thread
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import DriverLookup
+from kagent_apply.backends.driver import DriverLookup
 from kagent_apply.background import FailureLog
 from kagent_apply.instances.errors import (
     OperationError,

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import DriverLookup, RevisionCheck
+from kagent_apply.backends.driver import DriverLookup, RevisionCheck
 from kagent_apply.instances.errors import (
     OperationError,
     checkpoint_not_found_error,

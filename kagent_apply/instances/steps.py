@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
 
-from kagent_apply.backends.substrate.driver import (
+from kagent_apply.backends.driver import (
     Actor,
     ActorDriver,
     ActorName,

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from kagent_apply.backends.substrate.driver import ActorUpdater
+from kagent_apply.backends.driver import ActorUpdater
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.executor import OperationExecutor
 from kagent_apply.model.errors import Reason, StatusCode

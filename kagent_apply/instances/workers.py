@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from threading import Lock
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.instances.lease import MAX_CONCURRENT_STARTS, Clock
 from kagent_apply.model.errors import DriverError, PoolFullError
 

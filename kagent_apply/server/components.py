@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from opentelemetry.trace import NoOpTracer
 
+from kagent_apply.backends.driver import ActorDriver, ClientTLS, DriverLookup, Route
 from kagent_apply.backends.local.driver import (
     LocalDriver,
     LocalOptions,
@@ -25,8 +26,7 @@ from kagent_apply.backends.local.driver import (
 from kagent_apply.backends.local.overrides import Endpoint, RunOverrides
 from kagent_apply.backends.local.secrets import Secrets, read_secrets
 from kagent_apply.backends.substrate import v1, v1alpha1
-from kagent_apply.backends.substrate.driver import ActorDriver, DriverLookup, Route
-from kagent_apply.backends.substrate.transport import ClientTLS, GrpcTransport, Transport
+from kagent_apply.backends.substrate.transport import GrpcTransport, Transport
 from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations

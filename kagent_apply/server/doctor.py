@@ -16,8 +16,8 @@ from typing import Any, Final, Literal
 
 from cryptography import x509
 
+from kagent_apply.backends.driver import RevisionCheck, Route
 from kagent_apply.backends.substrate import v1alpha1
-from kagent_apply.backends.substrate.driver import RevisionCheck, Route
 from kagent_apply.backends.substrate.transport import open_async_channel
 from kagent_apply.controller import client as kubernetes
 from kagent_apply.controller.applied import ClusterSource

@@ -5,9 +5,9 @@ import re
 import pytest
 import yaml
 
+from kagent_apply.backends.driver import ActorState
 from kagent_apply.backends.local.commands import parse_commands
 from kagent_apply.backends.substrate.actors import FINAL_STATES, Goal, next_call
-from kagent_apply.backends.substrate.driver import ActorState
 from kagent_apply.instances.lease import OperationLimits
 from tests.docs.markdown import code_blocks, read_page
 

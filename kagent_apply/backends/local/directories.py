@@ -27,7 +27,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.model.errors import SnapshotUnusableError
 from kagent_apply.model.instance import Snapshot
 

@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 
 import yaml
 
+from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.local.commands import (
     Commands,
     Container,
@@ -29,7 +30,6 @@ from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.echo import EchoRunner
 from kagent_apply.backends.local.processes import ProcessRunner
 from kagent_apply.backends.local.secrets import Secrets
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.errors import ApplyError, describe_os_error
 from kagent_apply.model.errors import ActorGoneError, DriverError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision, Snapshot

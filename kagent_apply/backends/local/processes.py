@@ -22,6 +22,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
+from kagent_apply.backends.driver import ActorName, Route
 from kagent_apply.backends.local.commands import (
     Commands,
     Container,
@@ -35,7 +36,6 @@ from kagent_apply.backends.local.commands import (
     runtime_command,
 )
 from kagent_apply.backends.local.directories import Directories
-from kagent_apply.backends.substrate.driver import ActorName, Route
 from kagent_apply.model.errors import DriverUnavailableError
 from kagent_render.common.net import Deadline
 from kagent_runtime.config import outline_config

@@ -11,6 +11,7 @@ from typing import Any, Final, Protocol
 
 from google.protobuf.descriptor import EnumDescriptor
 
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
@@ -25,7 +26,6 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
 from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import (
     ActorGoneError,

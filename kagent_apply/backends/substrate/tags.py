@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from kagent_apply.backends.driver import ActorName
 from kagent_apply.backends.substrate.actors import invalid_response_error
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -15,7 +16,6 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.driver import ActorName
 from kagent_apply.backends.substrate.templates import API_NAME, object_ref
 from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, SnapshotUnusableError

@@ -12,6 +12,7 @@ from typing import Any, Final, NoReturn
 from google.protobuf.message import Message
 from google.protobuf.unknown_fields import UnknownFieldSet
 
+from kagent_apply.backends.driver import ActorName
 from kagent_apply.backends.substrate.actors import invalid_response_error
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -24,7 +25,6 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.driver import ActorName
 from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, GoldenSnapshotError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision

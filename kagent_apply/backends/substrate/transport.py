@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol, TypeVar
 import grpc
 from google.protobuf.message import Message
 
+from kagent_apply.backends.driver import ClientTLS
 from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
@@ -132,23 +133,6 @@ def parse_address(text: str) -> Address:
             "use `HOST:PORT` or `dns:///HOST:PORT`",
         )
     return Address(match["v6"] or match["host"], int(match["port"]))
-
-
-@dataclass(frozen=True, slots=True)
-class ClientTLS:
-    """TLS settings for connecting to Substrate.
-
-    `ca_bundle` defaults to the system trust store. If `key` is None, `certificate` must also contain the key.
-    """
-
-    ca_bundle: Path | None = None
-    certificate: Path | None = None
-    key: Path | None = None
-
-    @property
-    def files(self) -> tuple[Path, ...]:
-        """The paths of all configured files."""
-        return tuple(path for path in (self.ca_bundle, self.certificate, self.key) if path)
 
 
 def stat_files(tls: ClientTLS) -> FileStamp:

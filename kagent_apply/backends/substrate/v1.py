@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
     Goal,
@@ -24,7 +25,6 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.tags import create_tag, delete_tag, require_tag
 from kagent_apply.backends.substrate.templates import (
     API_NAME,

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from google.protobuf.empty_pb2 import Empty
 
+from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
     Goal,
@@ -14,7 +15,6 @@ from kagent_apply.backends.substrate.actors import (
     validate_actor,
 )
 from kagent_apply.backends.substrate.calls import Call, DriverClock, RetryBudget
-from kagent_apply.backends.substrate.driver import Actor, ActorName
 from kagent_apply.backends.substrate.transport import Transport
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision

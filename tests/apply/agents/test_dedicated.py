@@ -20,7 +20,7 @@ import httpx
 import pytest
 
 from kagent_apply import Settings, serve
-from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_apply.conversations import tools
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.store.interface import StoreError

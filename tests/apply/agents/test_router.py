@@ -13,10 +13,10 @@ import pytest
 import trustme
 
 from kagent_apply import Settings, serve
+from kagent_apply.backends.driver import ActorName
 from kagent_apply.backends.local.commands import Container
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.echo import EchoRunner
-from kagent_apply.backends.substrate.driver import ActorName
 from kagent_apply.loop import run_on_loop
 from kagent_render.common.net import Deadline
 from tests.apply.agents.harness import open_chat

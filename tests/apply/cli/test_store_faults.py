@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kagent_apply import Client, RequestError
-from kagent_apply.cli.conformance.model import ModelRequest, Reply, scripted_model
+from kagent_apply.conformance.model import ModelRequest, Reply, scripted_model
 from kagent_apply.store.interface import StoreFullError
 from kagent_apply.store.sql import open_store
 from kagent_runtime.protocol import reply_text

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import AsyncMock, patch
 
-from kagent_apply.cli.conformance.model import scripted_model
+from kagent_apply.conformance.model import scripted_model
 from kagent_apply.conversations import conversations, reader, scheduler
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.server import components

@@ -9,7 +9,7 @@ from enum import StrEnum
 from threading import RLock
 from typing import Any, TypeVar
 
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from kagent_apply.backends.substrate.driver import ActorName, ActorState
+from kagent_apply.backends.driver import ActorName, ActorState
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.steps import instance_name

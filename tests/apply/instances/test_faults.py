@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorDriver, ActorState
+from kagent_apply.backends.driver import ActorDriver, ActorState
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.instances.service import Operations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorName
+from kagent_apply.backends.driver import ActorName
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import Reason, StatusCode

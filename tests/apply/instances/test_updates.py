@@ -12,10 +12,10 @@ import pytest
 
 from kagent_apply import Client, RequestError
 from kagent_apply.backends.local.driver import LocalDriver, Preview
-from kagent_apply.cli.preview.workspace import Workspace
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import DriverUnavailableError, Reason
 from kagent_apply.model.instance import InstanceName, PreparedRevision
+from kagent_apply.preview.workspace import Workspace
 from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import open_store

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.instances.errors import OperationError

@@ -14,7 +14,7 @@ import jsonschema
 import pytest
 from a2a.types import a2a_pb2
 
-from kagent_apply.cli.conformance.model import Call, Raw, scripted_model
+from kagent_apply.conformance.model import Call, Raw, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.approvals import pending_calls
 from kagent_runtime.mcp import MAX_RESPONSE_BYTES

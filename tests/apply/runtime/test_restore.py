@@ -9,8 +9,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from kagent_apply.cli.conformance.mcp_server import McpServer
-from kagent_apply.cli.conformance.model import ScriptedModel
+from kagent_apply.conformance.mcp_server import McpServer
+from kagent_apply.conformance.model import ScriptedModel
 from kagent_apply.loop import run_on_loop
 from tests.apply.runtime.actors import Caller, Outcome, running
 from tests.apply.runtime.strict import APIS, open_world

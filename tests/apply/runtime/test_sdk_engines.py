@@ -22,8 +22,8 @@ import trustme
 from codex_cli_bin import bundled_codex_path
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.cli.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.cli.conformance.model import (
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
+from kagent_apply.conformance.model import (
     Call,
     ModelRequest,
     Raw,

@@ -15,8 +15,8 @@ import grpc
 import pytest
 import requests
 
-from kagent_apply.cli.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest

@@ -8,11 +8,11 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.backends.local.commands import Command
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.driver import LocalDriver, LocalOptions
 from kagent_apply.backends.local.processes import ProcessRunner
-from kagent_apply.backends.substrate.driver import Actor, ActorName
 from kagent_apply.model.instance import PreparedMember
 from tests.apply.backends.local import actor_program
 from tests.apply.backends.substrate import harness

@@ -14,8 +14,8 @@ import grpc
 import pytest
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
+from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.backends.local.driver import LocalDriver, LocalOptions, open_local_driver
-from kagent_apply.backends.substrate.driver import Actor, ActorName
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import ActorGoneError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.settings.model import Settings

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorName, ActorState
+from kagent_apply.backends.driver import ActorName, ActorState
 from kagent_apply.model.instance import Snapshot
 from tests.apply.backends.local.processes import PROGRAM, TIMEOUT, create, living, member, open_driver, until
 from tests.support import REPOSITORY

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.driver import LocalDriver, LocalOptions
 from kagent_apply.backends.local.processes import ProcessRunner, find_free_ports
-from kagent_apply.backends.substrate.driver import Actor, ActorState
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from tests.apply.backends.local.processes import (
     PROGRAM,

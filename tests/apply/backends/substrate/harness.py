@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import Actor, ActorDriver, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorDriver, ActorName, ActorState
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision

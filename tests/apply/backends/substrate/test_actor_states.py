@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorState
+from kagent_apply.backends.driver import ActorState
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError
 from tests.apply.backends.substrate.fake_control import HANG, Fault, states_in_turn
 from tests.apply.backends.substrate.harness import (

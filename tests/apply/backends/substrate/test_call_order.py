@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorState
+from kagent_apply.backends.driver import ActorState
 from kagent_apply.model.errors import DriverRejectedError
 from tests.apply.backends.substrate.fake_control import Fault, states_in_turn
 from tests.apply.backends.substrate.fake_v1 import V1Control

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorState
+from kagent_apply.backends.driver import ActorState
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,

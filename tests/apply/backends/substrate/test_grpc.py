@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import Actor, ActorDriver, ActorState
+from kagent_apply.backends.driver import Actor, ActorDriver, ActorState
 from kagent_apply.backends.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, StatusError
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver

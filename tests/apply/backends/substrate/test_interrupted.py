@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.backends.substrate.driver import Actor, ActorState
+from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.backends.substrate.v1 import rule_set
 from kagent_apply.model.errors import DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, FakeControl, Fault

@@ -11,7 +11,8 @@ import grpc
 import pytest
 import trustme
 
-from kagent_apply.backends.substrate.transport import ClientTLS, GrpcTransport
+from kagent_apply.backends.driver import ClientTLS
+from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, FakeClock

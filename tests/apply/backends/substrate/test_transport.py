@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.backends.substrate.transport import ClientTLS, GrpcTransport, parse_address
+from kagent_apply.backends.driver import ClientTLS
+from kagent_apply.backends.substrate.transport import GrpcTransport, parse_address
 from kagent_apply.model.errors import DriverRejectedError
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.backends.substrate.driver import ActorDriver
+from kagent_apply.backends.driver import ActorDriver
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError

@@ -18,7 +18,7 @@ import httpx2
 from a2a.types.a2a_pb2 import ROLE_USER, TASK_STATE_COMPLETED, Message, Part, StreamResponse, Task, TaskState
 
 from kagent_apply.backends.local.processes import find_free_ports
-from kagent_apply.cli.conformance.agents import RenderedAgent
+from kagent_apply.conformance.agents import RenderedAgent
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_runtime import protocol
 

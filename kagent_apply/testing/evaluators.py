@@ -22,7 +22,7 @@ from pydantic_evals.evaluators import (
 )
 from pydantic_evals.otel.span_tree import SpanNode, SpanTree
 
-from kagent_apply.cli.testing.records import Json, walk_calls
+from kagent_apply.testing.records import Json, walk_calls
 from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.agent_tests import CaseInputs, CaseSpec
 

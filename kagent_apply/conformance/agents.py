@@ -15,7 +15,7 @@ import yaml
 
 import kagent_render
 from kagent_apply.backends.substrate.templates import template_variables
-from kagent_apply.cli.conformance.model import ScriptedModel
+from kagent_apply.conformance.model import ScriptedModel
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.skills import pack_skills

@@ -19,7 +19,7 @@ from typing import Final
 from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, TASK_STATE_COMPLETED, TASK_STATE_INPUT_REQUIRED, Task
 from google.protobuf.json_format import MessageToDict
 
-from kagent_apply.cli.conformance.agents import (
+from kagent_apply.conformance.agents import (
     CHILD_MODEL,
     CHILD_PROMPT,
     ROOT_PROMPT,
@@ -27,9 +27,9 @@ from kagent_apply.cli.conformance.agents import (
     SKILL,
     SKILL_TEXT,
 )
-from kagent_apply.cli.conformance.mcp_server import McpServer
-from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, ScriptedModel
-from kagent_apply.cli.conformance.process import (
+from kagent_apply.conformance.mcp_server import McpServer
+from kagent_apply.conformance.model import Call, ModelRequest, Reply, ScriptedModel
+from kagent_apply.conformance.process import (
     MEMBER_TOKEN,
     CheckFailedError,
     RuntimeProcess,

@@ -24,11 +24,13 @@ from pydantic_evals.evaluators import LLMJudge
 from kagent_apply.backends.local.commands import inherit_variables, read_container
 from kagent_apply.backends.local.overrides import RunOverrides
 from kagent_apply.backends.local.secrets import Secrets, read_secrets
-from kagent_apply.cli.defaults import LocalFlags
-from kagent_apply.cli.preview.servers import list_tools, open_replacements
-from kagent_apply.cli.preview.session import Conversation, Session, open_session
-from kagent_apply.cli.preview.workspace import Workspace
-from kagent_apply.cli.testing.evaluators import (
+from kagent_apply.errors import ApplyError
+from kagent_apply.loop import run_on_loop
+from kagent_apply.preview.flags import LocalFlags
+from kagent_apply.preview.servers import list_tools, open_replacements
+from kagent_apply.preview.session import Conversation, Session, open_session
+from kagent_apply.preview.workspace import Workspace
+from kagent_apply.testing.evaluators import (
     AnyEvaluator,
     ApprovalRequested,
     Called,
@@ -37,10 +39,8 @@ from kagent_apply.cli.testing.evaluators import (
     load_evaluator,
     load_evaluators,
 )
-from kagent_apply.cli.testing.mocks import MockServers
-from kagent_apply.cli.testing.records import Json, remove_secrets, summarize_turn, walk_calls
-from kagent_apply.errors import ApplyError
-from kagent_apply.loop import run_on_loop
+from kagent_apply.testing.mocks import MockServers
+from kagent_apply.testing.records import Json, remove_secrets, summarize_turn, walk_calls
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.agent_tests import CaseInputs, Transcript

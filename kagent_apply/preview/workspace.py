@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 import kagent_render
-from kagent_apply.cli.names import choose_agent
-from kagent_apply.cli.preview.servers import describe_binding
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.names import choose_agent
+from kagent_apply.preview.servers import describe_binding
 from kagent_render.common.console import use_color
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.text import Style, format_diagnostics, printable

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import yaml
 
-from kagent_apply.cli.conformance.agents import PROVIDERS
-from kagent_apply.cli.conformance.suite import Result
+from kagent_apply.conformance.agents import PROVIDERS
+from kagent_apply.conformance.suite import Result
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.compiler.capabilities import (

@@ -1,16 +1,14 @@
-"""The interface for managing actors (agents' sandboxes), independent of the Substrate API version."""
+"""The interface for managing actors (agents' sandboxes), which every backend implements."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from pathlib import Path
+from typing import Protocol, runtime_checkable
 
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
-
-if TYPE_CHECKING:
-    from kagent_apply.backends.substrate.transport import ClientTLS
 
 
 class ActorState(StrEnum):
@@ -123,6 +121,23 @@ class RevisionCheck(Protocol):
     def check(self, revision: PreparedRevision) -> None:
         """Raise DriverRejectedError if the driver cannot run the revision. Must not block."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class ClientTLS:
+    """TLS settings for connecting to Substrate.
+
+    `ca_bundle` defaults to the system trust store. If `key` is None, `certificate` must also contain the key.
+    """
+
+    ca_bundle: Path | None = None
+    certificate: Path | None = None
+    key: Path | None = None
+
+    @property
+    def files(self) -> tuple[Path, ...]:
+        """The paths of all configured files."""
+        return tuple(path for path in (self.ca_bundle, self.certificate, self.key) if path)
 
 
 @dataclass(frozen=True, slots=True)

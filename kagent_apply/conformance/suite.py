@@ -12,11 +12,11 @@ from pathlib import Path
 
 from grpc.aio import AioRpcError
 
-from kagent_apply.cli.conformance.agents import RenderedAgent, render_agents
-from kagent_apply.cli.conformance.checks import Check, Context
-from kagent_apply.cli.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.cli.conformance.model import ScriptedModel, scripted_model
-from kagent_apply.cli.conformance.process import CheckFailedError, RuntimeProcess
+from kagent_apply.conformance.agents import RenderedAgent, render_agents
+from kagent_apply.conformance.checks import Check, Context
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
+from kagent_apply.conformance.model import ScriptedModel, scripted_model
+from kagent_apply.conformance.process import CheckFailedError, RuntimeProcess
 from kagent_apply.errors import ConfigError
 from kagent_render.common.diagnostics.text import printable
 

@@ -31,7 +31,7 @@ from kagent_render.compiler.capabilities import Capability, format_capability
 from kagent_runtime import ENGINES, missing_extra
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.conformance.records import Comparison
+    from kagent_apply.conformance.records import Comparison
 
 
 def _split_command(_context: click.Context, _parameter: click.Parameter, value: str | None) -> list[str]:
@@ -109,9 +109,9 @@ def command(
     """  # noqa: D301
     # Imported here so that --help works without the optional dependencies.
     from kagent_apply.backends.local.commands import runtime_command
-    from kagent_apply.cli.conformance import records
-    from kagent_apply.cli.conformance.checks import CHECKS
-    from kagent_apply.cli.conformance.suite import run_checks
+    from kagent_apply.conformance import records
+    from kagent_apply.conformance.checks import CHECKS
+    from kagent_apply.conformance.suite import run_checks
 
     known = sorted({check.capability for check in CHECKS})
     if unknown := set(only).difference(known):

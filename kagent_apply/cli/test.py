@@ -14,11 +14,12 @@ from xml.etree import ElementTree
 import click
 
 import kagent_render
-from kagent_apply.cli.defaults import LocalFlags, local_options, open_project
-from kagent_apply.cli.names import choose_agent
-from kagent_apply.cli.preview.servers import check_names
-from kagent_apply.cli.preview.workspace import Workspace
+from kagent_apply.cli.defaults import local_options, open_project, with_defaults
 from kagent_apply.errors import ApplyError, ConfigError, RequestError
+from kagent_apply.names import choose_agent
+from kagent_apply.preview.flags import LocalFlags
+from kagent_apply.preview.servers import check_names
+from kagent_apply.preview.workspace import Workspace
 from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
@@ -26,7 +27,7 @@ from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.testing.runner import AgentRunner, Outcome
+    from kagent_apply.testing.runner import AgentRunner, Outcome
     from kagent_render import AgentCase, AgentTests
 
 _MAX_ERRORS_IN_A_ROW: Final = 3
@@ -76,9 +77,7 @@ def command(
     .kagent/transcripts. API keys are read as in `run`. Exits with 1 if a case fails or is invalid, and with 2
     if one cannot run.
     """
-    from kagent_apply.cli.testing.evaluators import editor_schema  # Imported late to keep --help fast.
-    from kagent_apply.cli.testing.records import is_previewed_as
-    from kagent_apply.cli.testing.runner import AgentRunner
+    from kagent_apply.testing.evaluators import editor_schema  # Imported late to keep --help fast.
 
     if schema:
         click.echo(json.dumps(editor_schema(), indent=2))
@@ -96,23 +95,12 @@ def command(
         )
     cases = _select_by_name(cases, names)
     check_names(local.mcp, workspace.plan.servers)
-    local = local.with_defaults(project.path)
+    local = with_defaults(local, project.path)
     _exit_on(workspace, () if all(case.digest for case in cases) else checked.diagnostics)
     workspace.print_diagnostics(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
-    runners = {}
-    for pair in dict.fromkeys(case.pair for case in cases):
-        previewed = next((name for name in workspace.plan.pairs if is_previewed_as(pair, name)), None)
-        if previewed is None:
-            _exit_on(workspace, workspace.plan.diagnostics)
-            raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
-        workspace.report_warnings(previewed)
-        runners[pair] = AgentRunner(workspace, previewed, local)
-    invalid: list[Diagnostic] = []
-    for case in cases:
-        invalid += runners[case.pair].validate(case)
-    _exit_on(workspace, deduplicate(invalid))
+    runners = _create_runners(workspace, cases, local)
     if (config := checked.report.root.config) and config.locks_only:
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(runner.replaces_model for runner in runners.values()):
@@ -141,6 +129,28 @@ def command(
     verdicts = set(map(_verdict, outcomes))
     if verdicts - {"passed"}:
         raise click.exceptions.Exit(ExitCode.USAGE if "error" in verdicts else ExitCode.FINDINGS)
+
+
+def _create_runners(
+    workspace: Workspace, cases: Sequence[AgentCase], local: LocalFlags
+) -> dict[str, AgentRunner]:
+    """Return a runner for each agent that has a case. If a case is invalid, print why and exit."""
+    from kagent_apply.testing.records import is_previewed_as
+    from kagent_apply.testing.runner import AgentRunner
+
+    runners = {}
+    for pair in dict.fromkeys(case.pair for case in cases):
+        previewed = next((name for name in workspace.plan.pairs if is_previewed_as(pair, name)), None)
+        if previewed is None:
+            _exit_on(workspace, workspace.plan.diagnostics)
+            raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
+        workspace.report_warnings(previewed)
+        runners[pair] = AgentRunner(workspace, previewed, local)
+    invalid: list[Diagnostic] = []
+    for case in cases:
+        invalid += runners[case.pair].validate(case)
+    _exit_on(workspace, deduplicate(invalid))
+    return runners
 
 
 def _select_by_name(cases: list[AgentCase], names: Sequence[str]) -> list[AgentCase]:
@@ -181,8 +191,8 @@ def _run_cases(
     from rich.console import Console
     from rich.progress import MofNCompleteColumn, Progress
 
-    from kagent_apply.cli.testing.records import format_transcript
-    from kagent_apply.cli.testing.runner import Outcome
+    from kagent_apply.testing.records import format_transcript
+    from kagent_apply.testing.runner import Outcome
 
     columns, is_shown = (*Progress.get_default_columns()[:2], MofNCompleteColumn()), sys.stdout.isatty()
     with Progress(

@@ -68,7 +68,7 @@ def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None
         ConfigError: A command does not work.
     """
     from kagent_apply.backends.local.overrides import Endpoint
-    from kagent_apply.cli.preview.stdio import serve_command
+    from kagent_apply.preview.stdio import serve_command
 
     variables = {name: os.environ[name] for name in _INHERITED if name in os.environ}
     endpoints: dict[str, Endpoint | None] = dict.fromkeys(options.replacements)
