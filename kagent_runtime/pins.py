@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kagent_runtime.engine import TurnError
+from kagent_runtime.schemas import resolve_reference
 from kagent_runtime.skills import read_skill
 
 Definition = dict[str, Any]
@@ -136,9 +137,7 @@ def _flatten(schema: Any, root: Any, seen: set[int]) -> Iterator[dict[str, Any]]
     for key in ("allOf", "anyOf", "oneOf"):
         included += schema[key] if isinstance(schema.get(key), list) else ()
     if "$ref" in schema:
-        target = root
-        for step in str(schema["$ref"]).split("/")[1:]:
-            target = target.get(step) if isinstance(target, dict) else None
-        included.append(target)
+        # The part before `#` may be the schema's own `$id`.
+        included.append(resolve_reference("#" + str(schema["$ref"]).partition("#")[2], root))
     for other in included:
         yield from _flatten(other, root, seen)

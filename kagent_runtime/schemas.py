@@ -66,7 +66,7 @@ def adapt_schema(tool: AgentTool, engine: str) -> AgentTool:
     """Return a tool with a schema that every provider accepts, and of which `engine` loses nothing."""
     schema, notes = copy.deepcopy(tool.schema), [tool.description]
     if "$ref" in schema:  # Providers look for `properties` only at the top.
-        schema = copy.deepcopy(_resolve(schema.pop("$ref"), schema) or {}) | schema
+        schema = copy.deepcopy(resolve_reference(schema.pop("$ref"), schema) or {}) | schema
     schema["type"] = "object"
     for _, node in _walk(schema):
         _repair(node, schema)
@@ -74,7 +74,9 @@ def adapt_schema(tool: AgentTool, engine: str) -> AgentTool:
     if constraints := {key: schema.pop(key) for key in _REJECTED_AT_TOP if key in schema}:
         for key in _ALTERNATIVES:
             for branch in constraints.get(key, ()):
-                for name in (_resolve(branch.get("$ref"), schema) or branch).get("properties", {}):
+                if branch is False:  # This schema matches nothing, so it declares no arguments.
+                    continue
+                for name in (resolve_reference(branch.get("$ref"), schema) or branch).get("properties", {}):
                     properties.setdefault(name, {})
         notes.append(f"The arguments must also match this JSON Schema: {json.dumps(constraints)}")
     real_names = _rename_arguments(schema)
@@ -100,6 +102,8 @@ def _walk(node: Any, path: str = "") -> Iterator[tuple[str, Schema]]:
             for name in value if isinstance(value, dict) else range(len(value)):
                 if value[name] is True:  # Several providers know only the other way to say "anything".
                     value[name] = {}
+                elif not isinstance(value[name], dict | bool):  # Not a schema, as in `"path": "string"`.
+                    value[name] = {"description": json.dumps(value[name])}
                 yield from _walk(value[name], f"{path}/{key}/{name}")
 
 
@@ -128,13 +132,13 @@ def _is_accepted(key: str, value: Any, root: Schema) -> bool:
     if key == "type":
         return all(name in _TYPES.values() for name in (value if isinstance(value, list) else [value]))
     if key == "$ref":
-        return _resolve(value, root) is not None
+        return resolve_reference(value, root) is not None
     if key in (*_ALTERNATIVES, "enum"):
         return bool(value)
     return not (key == "pattern" and _DIALECT_SPECIFIC.search(value))
 
 
-def _resolve(reference: object, root: Schema) -> Schema | None:
+def resolve_reference(reference: object, root: Schema) -> Schema | None:
     """Return the schema that a `$ref` points to, or None if it is not in `root`."""
     document, *steps = unquote(str(reference)).split("/")
     target: Any = root if document == "#" else None
