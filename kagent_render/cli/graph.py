@@ -198,8 +198,10 @@ def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
     runtime = pair.runtime(path)
     if runtime.actor_template:
         yield _row("ActorTemplate", runtime.actor_template)
-    yield from (_row("Host", origin) for origin in runtime.egress)
-    yield from (_row("Credential", binding) for binding in runtime.bindings)
+    for origin in runtime.egress:
+        yield _row("Host", origin)
+    for binding in runtime.bindings:
+        yield _row("Credential", binding)
 
 
 def _dependency_lines(uses: Iterable[Dependency]) -> Iterator[str]:
@@ -218,25 +220,22 @@ def _row(kind: str, text: str) -> str:
 
 def _overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
     """Serialize all agents and PlatformAgents with their dependencies."""
-    return {
-        "pairs": [_pair_json(pair) for overview in overviews for pair in overview.pairs],
-        "platformAgents": [_platform_json(view) for overview in overviews for view in overview.agents],
-    }
+    document: dict[str, Any] = {"pairs": [], "platformAgents": []}
+    for overview in overviews:
+        document["pairs"] += map(_pair_json, overview.pairs)
+        document["platformAgents"] += map(_platform_json, overview.agents)
+    return document
 
 
 def _impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
     """Build the JSON for `--impact`: each affected agent, and its references to the queried object."""
-    return {
-        "reaches": [
-            {
-                "name": str(owner),
-                "kind": "Pair" if isinstance(owner, PairRef) else "PlatformAgent",
-                "ways": [{"through": list(chain.steps), "agent": chain.agent} for chain in chains],
-            }
-            for impact in impacts
-            for owner, chains in impact.items()
-        ],
-    }
+    reaches = []
+    for impact in impacts:
+        for owner, chains in impact.items():
+            kind = "Pair" if isinstance(owner, PairRef) else "PlatformAgent"
+            ways = [{"through": list(chain.steps), "agent": chain.agent} for chain in chains]
+            reaches.append({"name": str(owner), "kind": kind, "ways": ways})
+    return {"reaches": reaches}
 
 
 def _pair_json(view: PairView) -> dict[str, Any]:

@@ -66,9 +66,8 @@ def command(
             finding for finding in migration.findings if not is_shell_warning(finding.diagnostic)
         ]
     if dry_run:
-        click.echo(
-            "".join(line for edit in migration.edits for line in _hide_credentials(edit.diff())), nl=False
-        )
+        for edit in migration.edits:
+            click.echo("".join(_hide_credentials(edit.diff())), nl=False)
     _print_findings(migration, options)
     errors = [finding for finding in migration.findings if finding.diagnostic.is_error]
     if not migration.edits:
@@ -123,15 +122,10 @@ def _print_findings(migration: Migration, options: CliOptions) -> None:
             finding.diagnostic for finding in migration.findings if finding.root.directory == directory
         ]
         # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
-        unique = {
-            (
-                problem.message,
-                None
-                if (problem.is_error and problem.object) or is_shell_warning(problem)
-                else (problem.source, problem.field),
-            ): problem
-            for problem in diagnostics
-        }
+        unique = {}
+        for problem in diagnostics:
+            is_shared = (problem.is_error and problem.object) or is_shell_warning(problem)
+            unique[problem.message, None if is_shared else (problem.source, problem.field)] = problem
         report = RootReport(root, (), list(unique.values()), ())
         print_project_heading(report, options, named=len(roots) > 1)
         print_diagnostics(report, options)

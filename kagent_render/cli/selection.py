@@ -61,15 +61,12 @@ class Selection:
     @property
     def report(self) -> RootReport:
         """The errors of the project and the selected agents, plus warnings about uncompiled agents."""
-        general = (item for item in self.preparation.all_diagnostics if item.pair is None)
-        own = (
-            item
-            for outcome in self.preparation.outcomes
-            if outcome.pair in self.agents
-            for item in outcome.diagnostics
-        )
+        diagnostics = [item for item in self.preparation.all_diagnostics if item.pair is None]
+        for outcome in self.preparation.outcomes:
+            if outcome.pair in self.agents:
+                diagnostics += outcome.diagnostics
         errors = deduplicate(
-            [item for item in (*general, *own) if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
+            [item for item in diagnostics if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
         )
         return RootReport(self.root, (), [*self.root.diagnostics, *errors], ())
 
@@ -84,9 +81,12 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
         RenderError: An argument is neither an agent nor a directory.
     """
     paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
-    opened = (project for path in paths for project in _open(replace(options, path=path)))
-    projects = list({(project.title, *project.agents): project for project in opened}.values())
-    known = {owner: name for project in projects for owner, name in project.agents.items()}
+    projects = {}
+    known: dict[Owner, str] = {}
+    for path in paths:
+        for project in _open(replace(options, path=path)):
+            projects[project.title, *project.agents] = project  # Two paths may lead to the same project.
+            known.update(project.agents)
     selected: set[Owner] = set()
     for text in arguments:
         # A directory that is named after an agent selects that agent.
@@ -94,18 +94,19 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
         if not matches and not Path(text).is_dir():
             raise _unknown_agent_error(text, known)
         selected |= matches
-    return [
-        replace(
-            project,
-            agents={owner: name for owner, name in project.agents.items() if owner in (selected or known)},
-        )
-        for project in projects
-    ]
+    narrowed = []
+    for project in projects.values():
+        agents = {owner: name for owner, name in project.agents.items() if owner in (selected or known)}
+        narrowed.append(replace(project, agents=agents))
+    return narrowed
 
 
 def list_unreviewed(projects: Iterable[Selection]) -> list[Unreviewed]:
     """Return the sources that could not be built, so that agents or their abilities may be missing."""
-    gaps = {gap.path: gap for view in {project.view for project in projects} for gap in reversed(view.gaps)}
+    gaps = {}
+    for view in {project.view for project in projects}:
+        for gap in reversed(view.gaps):  # Keep the first gap of each file.
+            gaps[gap.path] = gap
     return [Unreviewed(path, gap.reason, gap.message, gap.remedy) for path, gap in sorted(gaps.items())]
 
 

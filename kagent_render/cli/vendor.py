@@ -71,10 +71,10 @@ def command(options: CliOptions, check: bool, repair: bool) -> None:
 
 
 def _print_results(results: Sequence[VendoredRoot], options: CliOptions, *, checked: bool) -> None:
-    reports = [
-        RootReport(result.root, (), result.diagnostics, result.changed if result.written or checked else ())
-        for result in results
-    ]
+    reports = []
+    for result in results:
+        changed = result.changed if result.written or checked else ()
+        reports.append(RootReport(result.root, (), result.diagnostics, changed))
     if options.format == "json":
         artifacts = [_to_json(artifact, result) for result in results for artifact in result.artifacts]
         print_document({"artifacts": artifacts}, reports)

@@ -48,7 +48,9 @@ _KINDS: Final = {
 
 def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
-    tables: dict[str, dict[Any, Any]] = {it: dict(getattr(inventory, it)) for it, _ in _KINDS.values()}
+    tables: dict[str, dict[Any, Any]] = {
+        table: dict(getattr(inventory, table)) for table, _ in _KINDS.values()
+    }
     warnings = []
     for referrer, field, kind, name in find_references(inventory):
         (attribute, reason), namespace = _KINDS[kind], referrer.namespace
@@ -66,7 +68,7 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
 
 def list_templates(inventory: Inventory) -> list[AgentTemplate]:
     """Return all templates, including those that are written inside an Agent."""
-    inline = (it.template for it in inventory.agents.values() if not isinstance(it.template, str))
+    inline = (agent.template for agent in inventory.agents.values() if not isinstance(agent.template, str))
     return [*inventory.templates.values(), *inline]
 
 
@@ -117,7 +119,8 @@ def _create(kind: str, name: str, referrer: ManifestObject, inventory: Inventory
     match kind:
         case "Harness":  # kagent's chart names its Harnesses after their variants.
             variant = next(
-                (it for it in (Variant.CLAUDE, Variant.CODEX) if name == f"{it}-default"), Variant.KAGENT
+                (variant for variant in (Variant.CLAUDE, Variant.CODEX) if name == f"{variant}-default"),
+                Variant.KAGENT,
             )
             return Harness(*empty, variant, None, (), None, None, None)
         case "AgentTemplate":
@@ -140,7 +143,7 @@ def create_unknown_server(document: Document) -> McpServer:
 
 def _find_prompt_keys(inventory: Inventory) -> set[str]:
     """Return the ConfigMap keys that prompts read, either directly or through `include "source/key"`."""
-    prompts = [it.system_prompt for it in list_templates(inventory)]
-    texts = walk_strings([*prompts, *(it.data for it in inventory.config_maps.values())])
+    prompts = [template.system_prompt for template in list_templates(inventory)]
+    texts = walk_strings([*prompts, *(config_map.data for config_map in inventory.config_maps.values())])
     included = (key for text in texts for key in re.findall(r'/([\w.-]+)["`]', text))
-    return {*included, *(it.key for it in prompts if isinstance(it, ConfigMapKeyRef))}
+    return {*included, *(prompt.key for prompt in prompts if isinstance(prompt, ConfigMapKeyRef))}

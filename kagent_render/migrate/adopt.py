@@ -138,37 +138,31 @@ class Survey:
         A directory is listed if an object that an agent uses is defined both there and in another directory.
         With several environments, a directory is also listed if it has an agent that no entry point builds.
         """
-        built = {document.path for entry in self.entrypoints for document in entry.documents}
-        built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
+        built: set[str] = set()
+        for entry in self.entrypoints:
+            # A build that failed has no objects, but its files still belong to it.
+            built.update([document.path for document in entry.documents] or entry.inputs)
         mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
         directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
         for document in self.objects:
             directories[document.ref].add(posixpath.dirname(document.path))
-        found = [
-            document
-            for document in self.objects
-            if len(directories[document.ref]) > 1 and document.ref.name in mentioned
-        ]
-        found += [] if "" in self.environments else self.agents
-        names = {
-            posixpath.dirname(document.path)
-            for document in found
-            if document.path not in built and not is_external(document)
-        }
+        names = set()
+        for document in self.objects:
+            is_ambiguous = len(directories[document.ref]) > 1 and document.ref.name in mentioned
+            lacks_project = "" not in self.environments and _is_agent(document)
+            if (is_ambiguous or lacks_project) and document.path not in built and not is_external(document):
+                names.add(posixpath.dirname(document.path))
         return sorted(name or "." for name in names - self.environments.keys())
 
     def output(self, directory: str) -> str:
         """Return a name for a project's output directory that the repository does not use yet."""
-        names = itertools.chain(
-            [DEFAULT_OUTPUT], (f"rendered-agents{f'-{n}' if n else ''}" for n in itertools.count())
-        )
         listing = self.root.files.files(hidden=True, without=(".git",))
         paths = (*listing.paths, *(skipped.path for skipped in listing.skipped))
-        return next(
-            name
-            for name in names
-            if not any(is_within(path, posixpath.join(directory, name)) for path in paths)
-        )
+        name, attempt = DEFAULT_OUTPUT, 0
+        while any(is_within(path, posixpath.join(directory, name)) for path in paths):
+            name = f"rendered-agents-{attempt}" if attempt else "rendered-agents"
+            attempt += 1
+        return name
 
 
 def survey_directory(path: Path, namespace: str | None) -> Survey | None:
@@ -213,20 +207,15 @@ def _survey(options: RunOptions) -> Survey | None:
     if sources.charts:
         paths = dict.fromkeys(_outermost_chart(root, chart) for chart in sources.charts)
         built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", path) for path in paths))
-        diagnostics += (
-            problem
-            for problem in built.diagnostics
-            if problem.is_error and problem not in sources.diagnostics
-        )
-        files = (root.checkout.to_repository(path) for entry in built.entrypoints for path in entry.inputs)
-        texts = filter(mentions_agent, map(root.checkout.peek, filter(root.checkout.find_chart, files)))
-        chart_agents = frozenset(
-            (NEW_GROUP if NEW_GROUP.encode() in text else OLD_GROUP, "Agent")
-            for text in filter(_AGENT_IN_TEMPLATE.search, texts)
-        )
+        for problem in built.diagnostics:
+            if problem.is_error and problem not in sources.diagnostics:
+                diagnostics.append(problem)
+        chart_agents = frozenset(_list_template_agents(root, built.entrypoints))
         charts = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
         # A `file://` dependency is built as part of the chart that depends on it.
-        for chart in (chart for chart in charts if not any(chart.inputs < other.inputs for other in charts)):
+        for chart in charts:
+            if any(chart.inputs < other.inputs for other in charts):
+                continue
             entrypoints.append(chart)
             objects += filter(is_primary, chart.documents)
             diagnostics = [
@@ -241,6 +230,15 @@ def _survey(options: RunOptions) -> Survey | None:
     return survey if objects or may_hide_agents else None
 
 
+def _list_template_agents(root: Root, charts: Iterable[EntryPoint]) -> Iterator[tuple[str, str]]:
+    """Yield the group and kind of the agents in Helm templates. This reads text, since a build may fail."""
+    for chart in charts:
+        for path in map(root.checkout.to_repository, chart.inputs):
+            text = root.checkout.peek(path) if root.checkout.find_chart(path) else b""
+            if mentions_agent(text) and _AGENT_IN_TEMPLATE.search(text):
+                yield NEW_GROUP if NEW_GROUP.encode() in text else OLD_GROUP, "Agent"
+
+
 def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
     """Return the `spec.entrypoints` for a directory that is deployed by Flux or Argo CD objects outside it.
 
@@ -250,7 +248,8 @@ def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointCon
     if not checkout.root:
         return ()
     names = {document.path for document in sources.documents if is_primary(document)}
-    names.update(path for entry in sources.entrypoints for path in entry.inputs)
+    for entry in sources.entrypoints:
+        names.update(entry.inputs)
     own = {path for path in map(checkout.to_repository, names) if is_within(path, checkout.root)}
     finder = Finder(checkout, {}, lambda _: False)
 
@@ -261,19 +260,17 @@ def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointCon
         changes_children = candidate.plan.transforms or candidate.deployer.options.get("postBuild")
         return not own.isdisjoint(finder.reach(candidate) if changes_children else candidate.plan.inputs)
 
-    outside = (path for path in finder.manifests if not is_within(path, checkout.root))
-    files = [path for path in outside if mentions_deployer(checkout.peek(path))]
-    found = finder.outermost(
-        [candidate for path in files for candidate in finder.candidates(path) if is_needed(candidate)]
-    )
-    if not found:
+    needed: list[Candidate] = []
+    for path in finder.manifests:
+        if not is_within(path, checkout.root) and mentions_deployer(checkout.peek(path)):
+            needed += filter(is_needed, finder.candidates(path))
+    entries, reached = [], set[str]()
+    for candidate in finder.outermost(needed):
+        assert candidate.deployer is not None
+        entries.append((candidate.deployer.kind, checkout.to_project(candidate.path)))
+        reached |= finder.reach(candidate)
+    if not entries:
         return ()
-    entries = [
-        (candidate.deployer.kind, checkout.to_project(candidate.path))
-        for candidate in found
-        if candidate.deployer
-    ]
-    reached = {path for candidate in found for path in finder.reach(candidate)}
     for entry in _merge_nested(sources.entrypoints):
         path = checkout.to_repository(entry.path)
         if (checkout.find_kustomization(path) or path) not in reached:
@@ -335,8 +332,10 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
 
 def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
     """Yield the kagent objects of each failed build, read directly from their source files."""
-    failed = (entry for entry in sources.entrypoints if not entry.documents)
-    paths = {path for entry in failed for path in entry.inputs.difference(entry.patches)}
+    paths: set[str] = set()
+    for entry in sources.entrypoints:
+        if not entry.documents:
+            paths |= entry.inputs.difference(entry.patches)
     for path in sorted(paths - {document.path for document in sources.documents}):
         yield from filter(is_primary, root.checkout.documents(root.checkout.to_repository(path)))
 
@@ -387,14 +386,11 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
     missing = {str(get_field(agent.value, "spec", "harnessRef", "name")) for agent in survey.agents}
     missing -= {document.ref.name for document in survey.objects if document.ref.kind == "Harness"}
     harnesses += [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
-    images = {
-        variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
-        for variant in _VARIANTS
-        for harness in harnesses
-        if target not in LOCK_ONLY_TARGETS
-        and get_field(harness, variant) is not None
-        and not get_field(harness, "workload", "image")
-    }
+    images = {}
+    for variant, harness in itertools.product(_VARIANTS, harnesses):
+        lacks_image = get_field(harness, variant) is not None and not get_field(harness, "workload", "image")
+        if lacks_image and target not in LOCK_ONLY_TARGETS:
+            images[variant] = f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
     return {"substrate": substrate, "images": images}
 
 
@@ -435,11 +431,10 @@ def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
 def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
     """Return whether two entry points have different definitions of an object that agents may use."""
     used = find_config_map_names((*one.documents, *other.documents))
-    values = {
-        document.ref: document.value
-        for document in one.documents
-        if is_primary(document) or document.ref.name in used
-    }
+    values = {}
+    for document in one.documents:
+        if is_primary(document) or document.ref.name in used:
+            values[document.ref] = document.value
     return one is not other and any(
         values.get(document.ref, document.value) != document.value for document in other.documents
     )

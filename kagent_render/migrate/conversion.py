@@ -91,17 +91,11 @@ class Conversion:
         self._children = {
             used for source in catalog.objects if source.is_old("Agent") for used in self._find_used(source)
         }
-        unconverted = [
-            source
-            for source in catalog.objects
-            if source.ref.group == OLD_GROUP and source not in self._agents
-        ]
-        needed = {
-            used
-            for source in unconverted
-            for used in self._find_used(source)
-            if not is_external(used.written)
-        }
+        # A model or server must stay on 0.x while an unconverted object uses it.
+        needed: set[SourceObject] = set()
+        for source in catalog.objects:
+            if source.ref.group == OLD_GROUP and source not in self._agents:
+                needed.update(used for used in self._find_used(source) if not is_external(used.written))
         for source in candidates:
             if source.is_old(*_DEPENDENCIES) and source not in needed:
                 self._convert_dependency(source)

@@ -51,19 +51,22 @@ def check_installation(root: Root) -> Diagnostic:
         "Flux would delete the running agents",
         source=root.config.document.position(("spec", "target")) if root.config else None,
     )
-    for document in (
-        document for path in _list_manifests(checkout) for document in _read_if(checkout, path, b"kagent")
-    ):
-        for field, name in walk_fields(document.value):
-            # A HelmRelease, OCIRepository, Application, chart dependency or entry of `helmCharts`
-            if field[-1] in ("chart", "name", "url", "repoURL") and name.rpartition("/")[2] == "kagent":
-                source = get_field(document.value, *field[:-1])
-                keys = (("version",), ("targetRevision",), ("ref", "tag"), ("ref", "semver"))
-                for version in (str(get_field(source, *field)) for field in keys):
-                    if re.fullmatch(r"[v^~=> ]*0\.[\w.*<>= -]+", version):
-                        message = f"{warning.message}, and this repository installs kagent {version}"
-                        return replace(warning, message=message, source=document.position(field))
+    for path in _list_manifests(checkout):
+        for document in _read_if(checkout, path, b"kagent"):
+            for version, position in _list_chart_versions(document):
+                if re.fullmatch(r"[v^~=> ]*0\.[\w.*<>= -]+", version):
+                    message = f"{warning.message}, and this repository installs kagent {version}"
+                    return replace(warning, message=message, source=position)
     return warning
+
+
+def _list_chart_versions(document: Document) -> Iterator[tuple[str, SourcePosition]]:
+    """Yield the text of each field that may hold the version of kagent's chart, with the chart's position."""
+    for field, name in walk_fields(document.value):
+        # A HelmRelease, OCIRepository, Application, chart dependency or entry of `helmCharts`
+        if field[-1] in ("chart", "name", "url", "repoURL") and name.rpartition("/")[2] == "kagent":
+            for keys in (("version",), ("targetRevision",), ("ref", "tag"), ("ref", "semver")):
+                yield str(get_field(document.value, *field[:-1], *keys)), document.position(field)
 
 
 def _list_manifests(checkout: Checkout) -> list[str]:
@@ -155,17 +158,13 @@ class UnbuiltUsers:
     def check(self) -> Iterator[Diagnostic]:
         """Report each unmigrated build that uses an edited file. Excluded builds get only a warning."""
         finder = self._finder
-        found = (
-            candidate
-            for path in finder.manifests
-            if path not in self._built
-            for candidate in finder.candidates(path)
-        )
-        users = [
-            candidate
-            for candidate in found
-            if self._is_local(candidate) and finder.reach(candidate) & self._edited
-        ]
+        users = []
+        for path in finder.manifests:
+            if path in self._built:
+                continue
+            for candidate in finder.candidates(path):
+                if self._is_local(candidate) and finder.reach(candidate) & self._edited:
+                    users.append(candidate)
         for user in users:
             own = user.plan.inputs - self._find_included(user, users)
             if own & self._edited or self._changes_objects(user, own):
@@ -213,13 +212,15 @@ class UnbuiltUsers:
         fields = (field[:-1] for field, _ in walk_fields(settings))
         selectors = [get_field(settings, *field) for field in fields if field[-1] in ("target", "select")]
         is_renamed = any(options.get("namePrefix") or options.get("nameSuffix") for options in top)
-        return any(
-            is_renamed
-            or any(may_select(selector, source.written, [build.document]) for selector in selectors)
-            for source in self._catalog.objects
-            if source.ref.api_version == OLD_VERSION and self._locate(source.file) in files
-            for build in source.builds
-        )
+        for source in self._catalog.objects:
+            if source.ref.api_version != OLD_VERSION or self._locate(source.file) not in files:
+                continue
+            for build in source.builds:
+                if is_renamed or any(
+                    may_select(selector, source.written, [build.document]) for selector in selectors
+                ):
+                    return True
+        return False
 
     def _report(self, user: Candidate) -> Diagnostic:
         path = self._root.directory / self._checkout.to_project(user.path)

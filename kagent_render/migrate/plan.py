@@ -84,10 +84,7 @@ def plan_migration(
     roots, units, findings = _open_projects(options)
     catalog = Catalog(units)
     agents = [source for source in catalog.objects if is_foreign_agent(source.ref.group, source.ref.kind)]
-    for build in (agent.builds[0] for agent in agents if not agent.is_old("Agent")):
-        findings += [
-            Finding(build.unit.root, problem) for problem in decode_document(build.document).diagnostics
-        ]
+    findings += _check_unconvertible(agents)
     if not any(agent.is_old("Agent") for agent in agents):
         for root in roots[:1]:
             findings += [
@@ -107,11 +104,7 @@ def plan_migration(
     tolerated = {_fingerprint(error) for error in _compile(roots, options)} if keep_going else set()
     while True:
         conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(roots[0])
-        found = [
-            Finding(build.unit.root, problem, source)
-            for source, own in conversion.findings.items()
-            for build, problem in own
-        ]
+        found = list(_list_findings(conversion))
         if not _errors(found):
             found += _edit(workspace, roots, catalog, conversion)
         if not _errors(found):
@@ -143,6 +136,21 @@ def plan_migration(
     }:
         workspace.rewrite(directory / CONFIG_FILE, _edit_config)
     return Migration(findings, workspace.edits, list(conversion.converted), remaining)
+
+
+def _check_unconvertible(agents: Iterable[SourceObject]) -> Iterator[Finding]:
+    """Report the 0.x agents whose kind or API version has no conversion."""
+    for agent in agents:
+        if not agent.is_old("Agent"):
+            build = agent.builds[0]
+            for problem in decode_document(build.document).diagnostics:
+                yield Finding(build.unit.root, problem)
+
+
+def _list_findings(conversion: Conversion) -> Iterator[Finding]:
+    for source, problems in conversion.findings.items():
+        for build, problem in problems:
+            yield Finding(build.unit.root, problem, source)
 
 
 def _errors(findings: Iterable[Finding]) -> list[Finding]:
@@ -213,13 +221,10 @@ def _edit_config(value: Any) -> Replacement | None:
 def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Finding]:
     """Report the settings that a project's RenderConfig lacks but that new Harnesses need."""
     config = root.config
-    own = [
-        build.document
-        for agent in agents
-        if agent.is_old("Agent")
-        for build in agent.builds
-        if build.unit.root is root
-    ]
+    own = []
+    for agent in agents:
+        if agent.is_old("Agent"):
+            own += [build.document for build in agent.builds if build.unit.root is root]
     if config is None or not own:
         return
     needs_image = config.target not in (None, "kagent/v1") and any(
@@ -244,11 +249,11 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
     files: defaultdict[Path, set[str]] = defaultdict(set)
     units = {}
     for source, result in conversion.converted.items():
-        for unit in (
-            expected.build.unit for expected in result.expected if expected.value["kind"] == "Harness"
-        ):
-            units[unit.root.directory] = unit
-            files[unit.root.directory].add(os.path.relpath(source.file))
+        for expected in result.expected:
+            if expected.value["kind"] == "Harness":
+                unit = expected.build.unit
+                units[unit.root.directory] = unit
+                files[unit.root.directory].add(os.path.relpath(source.file))
     for directory, unit in units.items():
         substrate, names = unit.config.substrate, ", ".join(f"`{name}`" for name in sorted(files[directory]))
         for key, value, target in (
@@ -275,14 +280,11 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
         for source in catalog.objects
         if source.builds[0].unit.is_chart and source.is_old(*_CONVERTED_KINDS)
     ]
-    contents = {
-        source.file: [other for other in catalog.objects if other.file == source.file] for source in sources
-    }
-    expandable = {
-        path
-        for path, objects in contents.items()
-        if expand and workspace.exists(path) and can_expand(workspace.original(path), objects)
-    }
+    expandable = set()
+    for path in {source.file for source in sources}:
+        objects = [other for other in catalog.objects if other.file == path]
+        if expand and workspace.exists(path) and can_expand(workspace.original(path), objects):
+            expandable.add(path)
     disabled = find_disabled(roots, expandable)
     for source in sources:
         document = source.written
@@ -343,11 +345,9 @@ def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Fi
     errors = []
     for root in roots:
         sources, units = read_units(workspace.preview(root))
-        errors += [
-            Finding(root, replace(problem, sensitive=True))
-            for problem in sources.diagnostics
-            if problem.is_error
-        ]
+        for problem in sources.diagnostics:
+            if problem.is_error:
+                errors.append(Finding(root, replace(problem, sensitive=True)))
         for unit in units:
             for document in unit.documents:
                 specs[unit.key].setdefault(document.ref, []).append(document.value.get("spec"))
@@ -380,14 +380,9 @@ def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion)
             if document.ref.kind == "Agent"
         }
         changed = [ref for ref in after if ref.kind == "Agent" and (ref.namespace, ref.name) not in agents]
-        unconverted = (
-            document for document in unit.documents if document not in converted and is_primary(document)
-        )
-        changed += [
-            document.ref
-            for document in unconverted
-            if document.value.get("spec") not in after.get(document.ref, [])
-        ]
+        for document in filter(is_primary, unit.documents):
+            if document not in converted and document.value.get("spec") not in after.get(document.ref, []):
+                changed.append(document.ref)
         for ref in changed:
             message = f"the migration would also change how `{unit.key[1]}` deploys {ref.kind} `{ref.name}`"
             yield Finding(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
@@ -428,10 +423,9 @@ def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
     for root in roots:
         assert root.config is not None
         result = prepare_root(root, root.config, options, no_progress)
-        diagnostics = [
-            *result.diagnostics,
-            *(problem for pair in result.pairs for problem in pair.diagnostics),
-        ]
+        diagnostics = list(result.diagnostics)
+        for pair in result.pairs:
+            diagnostics += pair.diagnostics
         yield from (Finding(root, problem) for problem in diagnostics if problem.is_error)
 
 
@@ -439,11 +433,10 @@ def _validate(
     workspace: Workspace, roots: Sequence[Root], conversion: Conversion, options: RunOptions
 ) -> Iterator[Finding]:
     """Compile the edited projects, and report each error at the 0.x object that causes it."""
-    origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {
-        (expected.build.unit.root.directory, _deployed_ref(expected)): (source, expected)
-        for source, result in conversion.converted.items()
-        for expected in result.expected
-    }
+    origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {}
+    for source, result in conversion.converted.items():
+        for expected in result.expected:
+            origins[expected.build.unit.root.directory, _deployed_ref(expected)] = source, expected
     for finding in _compile(map(workspace.preview, roots), options):
         error, directory = finding.diagnostic, finding.root.directory
         agent = (

@@ -92,19 +92,14 @@ def _check_keys(
 ) -> list[Diagnostic]:
     """Report the manifest fields from which an API key would be copied into a lock."""
     keys = set(filter(None, map(find_key, walk_strings(document))))
-    keys.update(
-        name
-        for credential in lock.credentials
-        for name in (credential.name, credential.key)
-        if is_opaque_key(name)
-    )
+    for credential in lock.credentials:
+        keys.update(filter(is_opaque_key, (credential.name, credential.key)))
     documents = preparation.documents if keys else ()
-    places: list[tuple[Document, FieldPath]] = [
-        (manifest, at)
-        for manifest in documents
-        for at, text in walk_fields(manifest.value)
-        if any(key in text for key in keys)
-    ]
+    places: list[tuple[Document, FieldPath]] = []
+    for manifest in documents:
+        for at, text in walk_fields(manifest.value):
+            if any(key in text for key in keys):
+                places.append((manifest, at))
     # A prompt template can join a key from several fields.
     if keys and not places:
         places += ((manifest, ("spec",)) for manifest in documents if manifest.ref.name == pair.template)

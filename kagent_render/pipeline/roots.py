@@ -145,7 +145,7 @@ def missing_project_hint(options: RunOptions) -> str:
     found = sorted(roots_among(_open_reader(options, base).files().paths)) if repository else []
     if not found:
         return "run `kagent-render init` to create one"
-    names = [f"`{printable(os.path.relpath(base / it))}`" for it in found[:_MAX_NAMED_PROJECTS]]
+    names = [f"`{printable(os.path.relpath(base / project))}`" for project in found[:_MAX_NAMED_PROJECTS]]
     more = f" and {len(found) - len(names)} more" if len(found) > len(names) else ""
     return f"run the command at the top of the repository or in one of its projects: {', '.join(names)}{more}"
 

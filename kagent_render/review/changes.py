@@ -192,13 +192,13 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
         ),
         *_classify_changed(old, new),
     ]
-    if any(it.topic == topics.IMAGE_VOLUMES and it.widens for it in changes):
+    if any(change.topic == topics.IMAGE_VOLUMES and change.widens for change in changes):
         # A newer operator still installs the plugins, whatever this project's settings say.
         changes = [
-            replace(it, effect=Effect.NEUTRAL)
-            if it.topic in (topics.STATUS, topics.VOLUME) and not it.widens
-            else it
-            for it in changes
+            replace(change, effect=Effect.NEUTRAL)
+            if change.topic in (topics.STATUS, topics.VOLUME) and not change.widens
+            else change
+            for change in changes
         ]
     return tuple(sorted(_drop_redundant_merged(changes), key=change_sort_key))
 

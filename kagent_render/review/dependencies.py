@@ -65,15 +65,14 @@ class Dependencies:
 
     def compare_agent(self, before: AgentVersion, after: AgentVersion) -> list[Change]:
         """Return the changes to what an agent uses in the head. What it no longer uses cannot matter."""
-        prompts = {
-            reference
-            for document in after.used
-            for reference in list_references(document)
-            if reference.kind == "ConfigMap"
-        }
-        only_text = {reference.name for reference in prompts if reference.is_prompt} - {
-            reference.name for reference in prompts if not reference.is_prompt
-        }
+        # A ConfigMap that only supplies prompts is compared as text, not as settings.
+        prompts, settings = set[str](), set[str]()
+        for document in after.used:
+            for reference in list_references(document):
+                if reference.kind == "ConfigMap":
+                    names = prompts if reference.is_prompt else settings
+                    names.add(reference.name)
+        only_text = prompts - settings
         old, new = (self._collect(side, after, only_text) for side in (self._base, self._head))
         changes = list(self._compare(old, new, only_text))
         changes += self._compare_origins(
@@ -107,12 +106,10 @@ class Dependencies:
                 elif reference.name != ANY:
                     start += found
         reached = graph.follow(start)
-        only_text -= {
-            reference.name
-            for document in reached
-            for reference in list_references(document)
-            if not reference.is_prompt
-        }
+        for document in reached:
+            for reference in list_references(document):
+                if not reference.is_prompt:
+                    only_text.discard(reference.name)
         return [*_list_copies(side, reached), *rivals]
 
     def _list_rivals(
@@ -135,14 +132,13 @@ class Dependencies:
         twins = _list_copies(other, other.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""))
         # A head's copy that has changed as well could be hiding behind a harmless one that is compiled
         # instead.
-        return any(
-            twin.document in other.compiled
-            and (
-                twin.document.value == copy.document.value
-                or (other is self._head and twin.source.label == copy.source.label)
-            )
-            for twin in twins
-        )
+        for twin in twins:
+            is_same_source = other is self._head and twin.source.label == copy.source.label
+            if twin.document in other.compiled and (
+                twin.document.value == copy.document.value or is_same_source
+            ):
+                return True
+        return False
 
     def _compare(
         self, old: Iterable[_Copy], new: Iterable[_Copy], only_text: Iterable[str] = ()
@@ -194,20 +190,11 @@ class Dependencies:
         for side, sources in ((self._base, old), (self._head, new)):
             chains = dict.fromkeys(outer for source in sources for outer in source.chain)
             settings = [_Copy(document, source) for source in chains for document in source.settings]
-            references = [reference for copy in settings for reference in list_references(copy.document)]
-            sides.append(
-                [
-                    *settings,
-                    *_list_copies(
-                        side,
-                        (
-                            found
-                            for reference in references
-                            for found in side.inventory.graph.resolve(reference)
-                        ),
-                    ),
-                ]
-            )
+            repositories = []
+            for copy in settings:
+                for reference in list_references(copy.document):
+                    repositories += _list_copies(side, side.inventory.graph.resolve(reference))
+            sides.append([*settings, *repositories])
         # A deployer may be renamed or added, as long as it reads a source that the base already trusts.
         old_names = {_title(copy.document) for copy in sides[0]}
         kept = [

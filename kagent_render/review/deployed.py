@@ -45,7 +45,7 @@ class DeployedFiles:
             *(entry.path for entry in listing.skipped),
             *(error.path for error in listing.unreadable),
         ]
-        return paths or [it.path for it in self.skipped if f"{directory}/".startswith(f"{it.path}/")]
+        return paths or [entry.path for entry in self.skipped if f"{directory}/".startswith(f"{entry.path}/")]
 
     def read(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is not a readable regular file."""
@@ -60,19 +60,23 @@ class DeployedFiles:
         Such a directory has no `kagent-render.yaml`, only the copy that `kagent-render commit` writes. The
         review does not compile the directory, but kagent-apply would serve its agents.
         """
-        markers = (path for path in self._listing.paths if f"/{path}".endswith(f"/{BRANCH_CONFIG}"))
-        roots = (path.removesuffix(BRANCH_CONFIG).rstrip("/") for path in markers)
-        return [
-            root for root in roots if "/." not in f"/{root}" and not self.reader.exists(config_path(root))
-        ]
+        roots = []
+        for path in self._listing.paths:
+            if f"/{path}".endswith(f"/{BRANCH_CONFIG}"):
+                root = path.removesuffix(BRANCH_CONFIG).rstrip("/")
+                if "/." not in f"/{root}" and not self.reader.exists(config_path(root)):
+                    roots.append(root)
+        return roots
 
     def kustomizations(self, roots: Iterable[Root]) -> Kustomizations:
         """Read the repository's kustomizations, except those in the output directories of `roots`.
 
         Files that a project's `spec.sources` excludes are read too.
         """
-        outputs = tuple(f"{output_path(it.repo_path, it.config.output)}/" for it in roots if it.config)
-        paths = [it for it in self._listing.paths if not it.startswith(outputs)]
+        outputs = tuple(
+            f"{output_path(root.repo_path, root.config.output)}/" for root in roots if root.config
+        )
+        paths = [path for path in self._listing.paths if not path.startswith(outputs)]
         return Kustomizations(self.reader, paths, read_as_kustomizations(Checkout(self.reader), paths))
 
     @cached_property
@@ -122,9 +126,9 @@ def find_changed_overlays(
     """Report new or edited kustomizations in the repository that modify a project's rendered objects."""
     new = set() if after.config.locks_only else _list_overlays(head(), after)
     old = _list_overlays(base(), before) if new and before else set()
-    existing = {(it.path, it.field) for it in old}
+    existing = {(overlay.path, overlay.field) for overlay in old}
     note = "this kustomization modifies rendered output; make the change in the agent's manifest instead"
-    for path, field in sorted({(it.path, it.field) for it in new - old}):
+    for path, field in sorted({(overlay.path, overlay.field) for overlay in new - old}):
         kind = ChangeKind.CHANGED if (path, field) in existing else ChangeKind.ADDED
         yield widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
 
@@ -134,7 +138,7 @@ def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]
         return set()
     objects = index_objects(run.config, run.preparation).items()
     return kustomizations.list_overlays(
-        {posixpath.join(run.root.repo_path, path): it for path, it in objects}
+        {posixpath.join(run.root.repo_path, path): documents for path, documents in objects}
     )
 
 

@@ -44,9 +44,10 @@ _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.
 def describe_pair(compiled: CompiledPair, policy: Policy) -> dict[str, Any]:
     """Describe an agent's runtime and Harness, and the models and tools of it and its sub-agents."""
     boundaries = [boundary for boundary, _ in compiled.boundaries]
-    members = {
-        member.path: (member, each.bundle) for each in boundaries for member in each.bundle.agent.members()
-    }
+    members = {}
+    for boundary in boundaries:
+        for member in boundary.bundle.agent.members():
+            members[member.path] = member, boundary.bundle
     facts = list(pair_facts(compiled, policy))
     return {
         "target": compiled.target,
@@ -112,14 +113,13 @@ def _describe_server(
 
 
 def _describe_settings(facts: Iterable[Fact], path: str) -> list[dict[str, Any]]:
-    return [
-        {"topic": fact.topic.name, "name": fact.name, "value": display_value(fact)}
-        for fact in facts
+    settings = []
+    for fact in facts:
         # The main model and its endpoint have no name, unlike those for memory and compaction.
-        if fact.path == path
-        and fact.topic not in _OMITTED_SETTINGS
-        and (fact.name or fact.topic not in (topics.MODEL, topics.ENDPOINT))
-    ]
+        is_main_model = not fact.name and fact.topic in (topics.MODEL, topics.ENDPOINT)
+        if fact.path == path and fact.topic not in _OMITTED_SETTINGS and not is_main_model:
+            settings.append({"topic": fact.topic.name, "name": fact.name, "value": display_value(fact)})
+    return settings
 
 
 def _describe_boundary(boundary: CompiledBoundary, target: str) -> dict[str, Any]:
@@ -144,23 +144,23 @@ def _describe_boundary(boundary: CompiledBoundary, target: str) -> dict[str, Any
 
 def _describe_runtime(compiled: CompiledPair) -> dict[str, Any]:
     record = compiled.record
-    needs = {str(need): need for boundary, _ in compiled.boundaries for need in boundary.bundle.requirements}
-    capabilities = {name: record.capability(name) for name in CAPABILITY_TYPES}
+    requirements = {}
+    for boundary, _ in compiled.boundaries:
+        for need in boundary.bundle.requirements:
+            requirements[str(need)] = None if record.is_unproven(need) else not record.denies(need)
+    capabilities = {}
+    for name in CAPABILITY_TYPES:
+        capability = record.capability(name)
+        capabilities[name] = {
+            "value": capability.value,
+            "othersUnproven": capability.others_unproven,
+            "evidence": capability.evidence or None,
+        }
     return {
         "name": record.runtime,
         "record": record.name,
-        "capabilities": {
-            name: {
-                "value": capability.value,
-                "othersUnproven": capability.others_unproven,
-                "evidence": capability.evidence or None,
-            }
-            for name, capability in capabilities.items()
-        },
-        "requirements": {
-            name: None if record.is_unproven(need) else not record.denies(need)
-            for name, need in needs.items()
-        },
+        "capabilities": capabilities,
+        "requirements": requirements,
     }
 
 
@@ -206,7 +206,11 @@ def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> di
         "name": name,
         "endpoint": values.get((topics.ENDPOINT, "")) or None,
     }
-    approvals = list_approvals(member)
+    approvals, servers = list_approvals(member), {}
+    for use in member.uses:
+        if use.is_server:
+            url = values.get((topics.SERVER, use.label), "").split(" ")[0]
+            servers[use.label] = _describe_server(use.kind, use.name, url, approvals, list_pinned(member))
     return {
         "path": member.path,
         "template": member.name,
@@ -215,16 +219,7 @@ def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> di
         "description": _redact(member.description),
         "prompt": _redact(member.prompt),
         "model": model if named else None,
-        "servers": [
-            _describe_server(
-                server.kind,
-                server.name,
-                values.get((topics.SERVER, server.label), "").split(" ")[0],
-                approvals,
-                list_pinned(member),
-            )
-            for server in {use.label: use for use in member.uses if use.is_server}.values()
-        ],
+        "servers": list(servers.values()),
         "skills": [
             {"name": fact.name, "source": fact.value, "digest": None}
             for fact in lock_facts(lock)

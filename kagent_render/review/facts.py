@@ -261,8 +261,17 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
 
 def _external_facts(lock: Lock) -> Iterator[Fact]:
     """Yield a property for each object that an agent uses but that the project does not deploy."""
-    objects = [(path, it.kind, it.name) for it in lock.inputs if it.external for path in it.used_by]
-    objects += ((it.path, it.kind, it.name) for it in lock.templates if it.external and not it.inline)
+    objects = [
+        (path, locked.kind, locked.name)
+        for locked in lock.inputs
+        if locked.external
+        for path in locked.used_by
+    ]
+    objects += (
+        (template.path, template.kind, template.name)
+        for template in lock.templates
+        if template.external and not template.inline
+    )
     objects += [("", "Harness", lock.harness.name)] if lock.harness.external else []
     for path, kind, name in objects:
         yield Fact(topics.UNDEPLOYED, path, f"{kind} {name}", detail="not in the project")

@@ -23,7 +23,7 @@ _JOINING: Final = f"{_RIGHT_TO_LEFT}\u0900-\u109f\u1780-\u17b3\u17b6-\u17ff\u182
 """The writing systems whose spelling needs zero-width characters, such as Persian, Hindi and Thai."""
 _TAG_OFFSET: Final = 0xE0000
 _FLAGS: Final = "|".join(
-    "".join(chr(_TAG_OFFSET + ord(c)) for c in f"gb{it}\x7f") for it in ("eng", "sct", "wls")
+    "".join(chr(_TAG_OFFSET + ord(c)) for c in f"gb{region}\x7f") for region in ("eng", "sct", "wls")
 )
 _ORDINARY: Final = (
     f"(?<=[{_EMOJI}])\ufe0f?\u200d(?=[{_EMOJI}])",
@@ -39,7 +39,9 @@ _ORDINARY: Final = (
 )
 _RUN: Final = re.compile(f"(?:{'|'.join(_ORDINARY)})(?![{_INVISIBLE}])|([{_INVISIBLE}]+)")
 _ANY: Final = re.compile(f"[{_INVISIBLE}]")
-_SELECTORS: Final = {it: index for index, it in enumerate((*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0)))}
+_SELECTORS: Final = {
+    code: index for index, code in enumerate((*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0)))
+}
 """Maps each Unicode variation selector to the byte that it stands for when used to smuggle text."""
 
 
@@ -47,16 +49,16 @@ def reveal(text: str) -> str:
     """Replace each run of hidden characters with `⟦hidden: ...⟧` and its decoded content."""
     if not _ANY.search(text):
         return text
-    return _RUN.sub(lambda it: f"⟦hidden: {_decode(it[1])}⟧" if it[1] else it[0], text)
+    return _RUN.sub(lambda match: f"⟦hidden: {_decode(match[1])}⟧" if match[1] else match[0], text)
 
 
 def adds_hidden_text(before: str, after: str) -> bool:
     """Return whether `after` has hidden characters that `before` lacks, or has them in another order."""
     old, new = (
-        [it for it in _RUN.findall(text) if it] if _ANY.search(text) else [] for text in (before, after)
+        [run for run in _RUN.findall(text) if run] if _ANY.search(text) else [] for text in (before, after)
     )
     remaining = iter(old)
-    return not all(it in remaining for it in new)
+    return not all(run in remaining for run in new)
 
 
 def _decode(run: str) -> str:
@@ -65,13 +67,15 @@ def _decode(run: str) -> str:
         if " ".join(text.split()).isprintable() and "\N{REPLACEMENT CHARACTER}" not in text and text.strip():
             return " ".join(text.split("\n"))
     return " ".join(
-        f"U+{ord(it):04X}" + (f"×{count}" if count > 1 else "") for it, count in Counter(run).items()
+        f"U+{ord(char):04X}" + (f"×{count}" if count > 1 else "") for char, count in Counter(run).items()
     )
 
 
 def _read_bytes(run: str) -> Iterator[bytes]:
     """Yield possible decodings of hidden characters: as Unicode tags, variation selectors or bits."""
-    yield bytes(it - _TAG_OFFSET for it in map(ord, run) if _TAG_OFFSET + 0x20 <= it < _TAG_OFFSET + 0x7F)
-    yield bytes(_SELECTORS[it] for it in map(ord, run) if it in _SELECTORS)
+    yield bytes(
+        code - _TAG_OFFSET for code in map(ord, run) if _TAG_OFFSET + 0x20 <= code < _TAG_OFFSET + 0x7F
+    )
+    yield bytes(_SELECTORS[code] for code in map(ord, run) if code in _SELECTORS)
     for one in sorted(set(run)) if len(set(run)) == 2 and len(run) % 8 == 0 else ():
-        yield int("".join("01"[it == one] for it in run), 2).to_bytes(len(run) // 8)
+        yield int("".join("01"[char == one] for char in run), 2).to_bytes(len(run) // 8)

@@ -40,13 +40,14 @@ class Block:
     @property
     def rank(self) -> tuple[bool, ...]:
         """Sorts first the blocks that a reviewer must not miss."""
+        marks, effects = {line.mark for line in self.lines}, {line.effect for line in self.lines}
         return (
             not any(line.is_consequence and line.mark == RISK for line in self.lines),
-            not any(line.mark == FAILURE for line in self.lines),
+            FAILURE not in marks,
             self.title != "Not reviewed",
-            not any(line.mark == RISK for line in self.lines),
-            not any(line.effect is Effect.WIDENS for line in self.lines),
-            not any(line.effect is Effect.NARROWS for line in self.lines),
+            RISK not in marks,
+            Effect.WIDENS not in effects,
+            Effect.NARROWS not in effects,
         )
 
 
@@ -159,8 +160,10 @@ def _name_paths(lines: Sequence[Line]) -> list[Line]:
 
 def _summarize_card(agent: Subject, card: Sequence[Line]) -> Line:
     """Reduce a new agent to a line with its abilities. The card becomes a text that can be expanded."""
-    abilities = [change.ability for change in agent.changes if change.ability]
-    names = [f"{found['ability']}{' with approval' * found['approval']}" for found in abilities]
+    names = []
+    for change in agent.changes:
+        if found := change.ability:
+            names.append(found["ability"] + (" with approval" if found["approval"] else ""))
     problems = [line.text for line in card if line.mark == FAILURE]
     if not names:
         problems += [line.text for line in card if line.mark == RISK][:1]

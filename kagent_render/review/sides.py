@@ -71,13 +71,11 @@ class Side:
     def find_sources(self, compiled: Document) -> list[Source]:
         """Return the sources that deploy a compiled object."""
         ref = compiled.ref
-        copies = self.inventory.graph.find(ref.kind, ref.namespace, ref.name or "")
-        return [
-            source
-            for copy in copies
-            if is_same_object(copy, compiled)
-            for source in self.inventory.owners[copy]
-        ]
+        sources = []
+        for copy in self.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""):
+            if is_same_object(copy, compiled):
+                sources += self.inventory.owners[copy]
+        return sources
 
     def list_namesakes(self, agent: AgentVersion) -> list[Source]:
         """Return the sources of every agent with this one's namespace and name."""
@@ -138,18 +136,19 @@ class AgentVersion:
                 copy.path == agent.path,
             )
 
-        return [
-            document
-            for agent in self.manifests
-            for document in list_used(self.project.graph, agent, rank(agent))
-        ]
+        used: list[Document] = []
+        for agent in self.manifests:
+            used += list_used(self.project.graph, agent, rank(agent))
+        return used
 
     @cached_property
     def sources(self) -> list[Source]:
         """The sources that deploy the agent."""
-        if environment := self.project.root.inferred:
-            return [source for agent in self.manifests for source in environment.agents[agent.ref]]
-        return [source for agent in self.manifests for source in self.side.find_sources(agent)]
+        environment = self.project.root.inferred
+        sources: list[Source] = []
+        for agent in self.manifests:
+            sources += environment.agents[agent.ref] if environment else self.side.find_sources(agent)
+        return sources
 
 
 Match = tuple[AgentVersion | None, AgentVersion | None]

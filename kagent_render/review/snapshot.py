@@ -245,13 +245,20 @@ def _find_places(run: RootRun) -> dict[Owner, frozenset[str]]:
     """Map each Agent object to the entry points that build it or, if there are none, to its file."""
     built: defaultdict[ObjectRef, list[tuple[str, object]]] = defaultdict(list)
     for entry in run.preparation.entrypoints:
-        for it in (with_default_namespace(it, run.config.namespace) for it in entry.documents):
-            built[it.ref].append((entry.label, as_v1alpha2(it).value))
-    agents = {it.pair: agent.document for it in run.preparation.pairs if (agent := it.graph.candidate.agent)}
-    agents |= {it.pair: it.document for it in run.preparation.v0_agents}
+        for document in entry.documents:
+            located = with_default_namespace(document, run.config.namespace)
+            built[located.ref].append((entry.label, as_v1alpha2(located).value))
+    agents = {
+        outcome.pair: agent.document
+        for outcome in run.preparation.pairs
+        if (agent := outcome.graph.candidate.agent)
+    }
+    agents |= {v0_agent.pair: v0_agent.document for v0_agent in run.preparation.v0_agents}
     return {
-        pair: frozenset([label for label, value in built[it.ref] if value == it.value] or [it.path])
-        for pair, it in agents.items()
+        pair: frozenset(
+            [label for label, value in built[manifest.ref] if value == manifest.value] or [manifest.path]
+        )
+        for pair, manifest in agents.items()
     }
 
 
@@ -270,8 +277,10 @@ class _SubjectLoader:
         run = self._run
         places = _find_places(run)
         declared = {
-            it.owner: dataclasses.replace(self._load_agent(it), places=places.get(it.owner, frozenset()))
-            for it in run.agents
+            agent.owner: dataclasses.replace(
+                self._load_agent(agent), places=places.get(agent.owner, frozenset())
+            )
+            for agent in run.agents
         }
         kept = {owner: self._load_failed(owner) for owner in run.plan.kept if owner not in declared}
         return {**declared, **kept, **{owner: self._load_orphan(owner) for owner in self._orphans()}}
@@ -389,8 +398,12 @@ class SkillReader:
 
     def find_plugin(self, pair: PairRef, described: str | None) -> Package | None:
         """Download all files of an agent's plugin package. `described` is the result of `describe_source`."""
-        plugins = (it for template in self._templates(pair, None) for it in template.plugins)
-        sources = {it.source for it in plugins if describe_source(source_identity(it.source)) == described}
+        plugins = (plugin for template in self._templates(pair, None) for plugin in template.plugins)
+        sources = {
+            plugin.source
+            for plugin in plugins
+            if describe_source(source_identity(plugin.source)) == described
+        }
         return self._package(sources.pop(), from_source=True) if len(sources) == 1 else None
 
     def _templates(self, pair: PairRef, path: str | None) -> Iterator[AgentTemplate]:

@@ -93,7 +93,7 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         field = re.sub(r"^(declarative|byo)\.", "", fact.name)
         if field.endswith("summarizer.promptTemplate"):
             yield replace(fact, topic=topics.PROMPT, name="compaction summarizer.promptTemplate")
-        elif fact.value == "{}" and any(it.startswith(f"{field}.") for it in _MODELED_FIELDS):
+        elif fact.value == "{}" and any(modeled.startswith(f"{field}.") for modeled in _MODELED_FIELDS):
             continue
         elif not is_known or not _is_within(field, _MODELED_FIELDS):
             is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
@@ -129,11 +129,11 @@ def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
 
 def _variable_facts(path: str, document: Document, parent: str = "") -> Iterator[Fact]:
     """Yield a property for each unresolved Flux variable, since field values show them all as `${...}`."""
-    for it in check_variables(document):
+    for problem in check_variables(document):
         yield Fact(
             topics.UNDEPLOYED,
             path,
-            f"in {document.ref.kind} {document.ref.name}: {it.message}",
+            f"in {document.ref.kind} {document.ref.name}: {problem.message}",
             parent=parent,
         )
 
@@ -148,7 +148,7 @@ def _pod_facts(member: Member, agent: Document) -> Iterator[Fact]:
     for variable in get_list(pod, "env"):
         yield _value_fact(topics.VARIABLE, path, variable)
     for volume in get_list(pod, "volumes"):
-        source = {key: it for key, it in as_mapping(volume).items() if key != "name"}
+        source = {key: value for key, value in as_mapping(volume).items() if key != "name"}
         yield Fact(
             topics.POD_VOLUME,
             path,
@@ -183,9 +183,13 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
         for server in [use.tool["mcpServer"]]
     ]
     approvals = {}
-    for label, name in ((it, name) for it, names, guarded in grants for name in names or [None, *guarded]):
+    for label, name in (
+        (server, name) for server, names, guarded in grants for name in names or [None, *guarded]
+    ):
         flags = {
-            name in guarded for it, names, guarded in grants if it == label and name in (names or [name])
+            name in guarded
+            for server, names, guarded in grants
+            if server == label and name in (names or [name])
         }
         value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
         approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
@@ -194,7 +198,7 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
 
 def list_pinned(member: Member) -> PinnedTools:
     """Return the pinned definitions of the tools that an agent uses."""
-    return {(use.label, name): it for use in member.uses if use.pin for name, it in use.pin.tools.items()}
+    return {(use.label, name): tool for use in member.uses if use.pin for name, tool in use.pin.tools.items()}
 
 
 def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
@@ -204,8 +208,8 @@ def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
         for header in get_list(tool, "headersFrom"):
             yield _value_fact(topics.HEADER, path, header, f"{label}: ", parent)
         key = str(use.field[-2])
-        rest = {name: it for name, it in tool.items() if name not in (key, "type", "headersFrom")}
-        rest |= {name: it for name, it in tool[key].items() if name not in _TOOL_FIELDS}
+        rest = {name: value for name, value in tool.items() if name not in (key, "type", "headersFrom")}
+        rest |= {name: value for name, value in tool[key].items() if name not in _TOOL_FIELDS}
         yield from setting_facts(path, f"{label}: ", rest, parent)
     if use.is_server or not tool:  # A called agent is a member of its own.
         for index, document in enumerate(use.definitions):
@@ -214,7 +218,7 @@ def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
                 *_variable_facts(path, document, parent),
             )
             suffix = f" in {document.entrypoint or document.path}" if index else ""
-            yield from (replace(it, name=(it.name + suffix).strip()) for it in facts)
+            yield from (replace(fact, name=(fact.name + suffix).strip()) for fact in facts)
 
 
 def _object_facts(path: str, use: Use, document: Document, index: int, parent: str) -> Iterator[Fact]:
@@ -226,14 +230,15 @@ def _object_facts(path: str, use: Use, document: Document, index: int, parent: s
             fact = literal_fact(topic, path, f"{use.label}: {key}", str(text), parent)
             yield replace(fact, value=str(text)) if is_prompt or "\n" in str(text) else fact
     elif use.kind == "ModelConfig":
-        purpose = next((it for it in ("memory", "compaction") if it in use.field), "")
+        purpose = next((feature for feature in ("memory", "compaction") if feature in use.field), "")
         for fact in model_facts(path, *read_model(document)):
             yield replace(fact, name=f"{purpose} {fact.name}".strip(), parent=purpose)
     else:
         if use.is_server and (server := read_server(document)):
             yield from server_facts(path, use.label, server, parent)
             yield from (
-                header_fact(path, f"{use.label}: {it.name}", it.value, parent) for it in server.headers
+                header_fact(path, f"{use.label}: {header.name}", header.value, parent)
+                for header in server.headers
             )
             if document.ref.kind != "MCPServer":  # `dependencies.py` compares the rest of a Service.
                 return
@@ -262,7 +267,7 @@ def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[
     if is_v0 or not was_v0 or not new:
         return old, new
 
-    old, new = ([_respell(it) for it in facts if _is_comparable(it)] for facts in (old, new))
+    old, new = ([_respell(fact) for fact in facts if _is_comparable(fact)] for facts in (old, new))
     return [*old, Fact(topics.EGRESS, "", "", "not enforced")], new
 
 
@@ -273,8 +278,8 @@ def _is_comparable(fact: Fact) -> bool:
 
 
 def _respell(fact: Fact) -> Fact:
-    name, parent = (_SERVER_KIND.sub("", it) for it in (fact.name, fact.parent))
-    value, fingerprint = (it.replace(SERVICE_SUFFIX, "") for it in (fact.value, fact.fingerprint))
+    name, parent = (_SERVER_KIND.sub("", text) for text in (fact.name, fact.parent))
+    value, fingerprint = (text.replace(SERVICE_SUFFIX, "") for text in (fact.value, fact.fingerprint))
     if fact.topic == topics.CREDENTIAL:  # The two versions use different variables.
         name = re.sub(r"Secret (.*), key ([^,]*).*", r"\1/\2", value)
     return replace(fact, name=name, value=value, fingerprint=fingerprint, parent=parent)

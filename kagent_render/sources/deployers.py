@@ -386,12 +386,14 @@ def _compile_ignore_rules(rules: tuple[tuple[str, tuple[bytes, ...]], ...]) -> C
     filters = [(directory, cache(IgnoreFilter(patterns).is_ignored)) for directory, patterns in rules]
 
     def is_ignored(path: str) -> bool:
-        verdicts = (
-            match(prefix[len(directory) :].lstrip("/"))
-            for directory, match in filters
-            for prefix in (path, *(f"{parent}/" for parent in parent_paths(path) if parent != directory))
-            if prefix != "/" and is_within(prefix, directory)
-        )
-        return next((verdict for verdict in verdicts if verdict is not None), False)
+        # The first rule set with a verdict decides, on the file or else on one of its directories.
+        for directory, match in filters:
+            parents = [f"{parent}/" for parent in parent_paths(path) if parent != directory]
+            for prefix in (path, *parents):
+                if prefix != "/" and is_within(prefix, directory):
+                    verdict = match(prefix[len(directory) :].lstrip("/"))
+                    if verdict is not None:
+                        return verdict
+        return False
 
     return is_ignored

@@ -163,17 +163,11 @@ class Services:
 
     def find_service(self, name: str, namespace: str | None) -> Document | None:
         """Return a Service by name. A Service without a namespace is assumed to be in `namespace`."""
-        named = [document for document in self._documents if document.ref.name == name]
-        found = next(
-            (
-                document
-                for scope in (namespace, None)
-                for document in named
-                if document.ref.namespace == scope
-            ),
-            None,
-        )
-        return found and with_default_namespace(found, namespace)
+        for scope in (namespace, None):
+            for document in self._documents:
+                if (document.ref.name, document.ref.namespace) == (name, scope):
+                    return with_default_namespace(document, namespace)
+        return None
 
     @cached_property
     def _documents(self) -> list[Document]:
@@ -181,20 +175,13 @@ class Services:
         paths.update(
             self._reader.files(EXTERNAL_DIRECTORY).paths, *(entry.inputs for entry in self._entrypoints)
         )
-        manifests = (
-            path for path in sorted(map(checkout.to_repository, paths)) if path.endswith(MANIFEST_SUFFIXES)
-        )
-        found = (
-            document
-            for path in manifests
-            if b"Service" in checkout.peek(path)
-            for document in checkout.documents(path)
-        )
-        return [
-            document
-            for document in found
-            if (document.ref.api_version, document.ref.kind) == ("v1", "Service")
-        ]
+        services = []
+        for path in sorted(map(checkout.to_repository, paths)):
+            if path.endswith(MANIFEST_SUFFIXES) and b"Service" in checkout.peek(path):
+                for document in checkout.documents(path):
+                    if (document.ref.api_version, document.ref.kind) == ("v1", "Service"):
+                        services.append(document)
+        return services
 
 
 def _parse_files(

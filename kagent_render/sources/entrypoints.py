@@ -91,17 +91,23 @@ class Finder:
 
         ModelConfigs and MCP servers do not count, because they matter only if an agent uses them.
         """
-        documents = (document for path in plan.resources for document in self.parse(path).documents)
-        return any(
-            is_primary(document) and document.ref.kind not in _DEPENDENCY_KINDS for document in documents
-        ) or any(problem.is_error for path in plan.resources for problem in self.parse(path).diagnostics)
+        for parsed in map(self.parse, plan.resources):
+            for document in parsed.documents:
+                if is_primary(document) and document.ref.kind not in _DEPENDENCY_KINDS:
+                    return True
+            if any(problem.is_error for problem in parsed.diagnostics):
+                return True
+        return False
 
     def defines(self, plan: BuildPlan, names: set[str]) -> bool:
         """Return whether a kustomization includes or generates a ConfigMap with one of these names."""
-        documents = (document for path in plan.resources for document in self.parse(path).documents)
-        return bool(names & plan.generated) or any(
-            document.ref.kind == "ConfigMap" and document.ref.name in names for document in documents
-        )
+        if names & plan.generated:
+            return True
+        for path in plan.resources:
+            for document in self.parse(path).documents:
+                if document.ref.kind == "ConfigMap" and document.ref.name in names:
+                    return True
+        return False
 
     def _must_keep(self, plan: BuildPlan) -> bool:
         return any(self.has_agents(reached.plan) for reached in self.descend(Candidate(plan.path, plan)))
@@ -118,15 +124,12 @@ class Finder:
 
     def deployers_among(self, documents: Iterable[Document]) -> list[Candidate]:
         """Return the Flux Kustomizations and Argo CD Applications among some objects, as possible builds."""
-        return [
-            Candidate(
-                self.checkout.to_repository(document.path),
-                plan_deployer(self._planner, deployer, self.ignore_rules(deployer)),
-                deployer,
-            )
-            for document in documents
-            for deployer in find_deployers(document)
-        ]
+        candidates = []
+        for document in documents:
+            for deployer in find_deployers(document):
+                plan = plan_deployer(self._planner, deployer, self.ignore_rules(deployer))
+                candidates.append(Candidate(self.checkout.to_repository(document.path), plan, deployer))
+        return candidates
 
     def ignore_rules(self, deployer: Deployer) -> Callable[[str], bool]:
         """Return a function that tells whether Flux's ignore rules exclude a path from `deployer`.
@@ -289,15 +292,10 @@ class Finder:
     def check_application_sets(self, paths: Iterable[str], used: Iterable[str]) -> Iterator[Diagnostic]:
         """Warn about the Argo CD ApplicationSets in `paths` that may deploy one of the files in `used`."""
         directories = {parent or "." for path in used for parent in parent_paths(path)}
-        for document in (document for path in paths for document in self.checkout.documents(path)):
-            fields = walk_fields(document.value) if document.ref.kind == "ApplicationSet" else ()
-            templates = (text for field, text in fields if field[-1] == "path")
-            patterns = (
-                re.sub(r"{{[^{}]*}}", "*", template)
-                for template in templates
-                if not re.fullmatch(r"{{[^{}]*}}", template)
-            )
-            if any(fnmatch.filter(directories, posixpath.normpath(pattern)) for pattern in patterns):
+        for path in paths:
+            for document in self.checkout.documents(path):
+                if document.ref.kind != "ApplicationSet" or not _may_deploy(document, directories):
+                    continue
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),
@@ -305,6 +303,16 @@ class Finder:
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )
+
+
+def _may_deploy(application_set: Document, directories: set[str]) -> bool:
+    for field, text in walk_fields(application_set.value):
+        # A path that is only a placeholder would match everything. The generator has the real pattern.
+        if field[-1] == "path" and not re.fullmatch(r"{{[^{}]*}}", text):
+            pattern = posixpath.normpath(re.sub(r"{{[^{}]*}}", "*", text))
+            if fnmatch.filter(directories, pattern):
+                return True
+    return False
 
 
 def _identify_repository(url: str) -> str:

@@ -87,21 +87,27 @@ class Inventory:
     @cached_property
     def graph(self) -> ObjectGraph:
         """The references among `objects`."""
+        # The search's graph also has the written objects of unbuilt sources. Reuse it if there are none.
         is_complete = len(self.owners) == len(self.context.owners)
         return self.context.graph if is_complete else ObjectGraph(self.owners)
 
     @cached_property
     def gaps(self) -> list[Gap]:
         """Whatever may hold an agent or an agent's dependency, but could not be built."""
-        relevant = {path for source in self.sources if source.matters for path in source.inputs}
+        relevant: set[str] = set()
+        gaps: list[Gap | None] = []
+        for source in self.sources:
+            if source.matters:
+                relevant |= source.inputs
+                gaps += source.gaps
         finder = UnreadFinder(self.checkout, self.unread, relevant)
-        gaps: list[Gap | None] = [gap for source in self.sources if source.matters for gap in source.gaps]
         gaps += map(finder.check_file, self.unread)
         gaps += map(finder.check_skipped, self.unreadable.values())
+        # Any other object may be the input of a controller that creates agents, such as an ApplicationSet.
         understood = self._reached | {source.definition for source in self.sources}
-        gaps += (
-            finder.check_object(document) for document in self.context.owners if document not in understood
-        )
+        for document in self.context.owners:
+            if document not in understood:
+                gaps.append(finder.check_object(document))
         return [gap for gap in gaps if gap]
 
     @cached_property
@@ -139,17 +145,26 @@ class Inventory:
                 self._add_build(candidate, None)
         self.sources += listed
         self._build_deployers()
+        # An "app of apps" chart is often installed by hand, so nothing in Git releases it.
         self.sources += [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
         self._build_deployers()
 
-        claimed = {path for source in self.sources for path in source.list_read()}
-        for candidate in finder.outermost(
-            [build for build in local if not build.deployer and build.path not in claimed]
-        ):
+        # Next come the kustomizations that no Flux or Argo CD object builds.
+        read: set[str] = set()
+        for source in self.sources:
+            read |= source.list_read()
+        undeployed = [build for build in local if not build.deployer and build.path not in read]
+        for candidate in finder.outermost(undeployed):
             self._add_build(candidate, None)
-        # A patch looks like an object, even in a Component that nothing uses.
-        claimed = {path for source in self.sources for path in source.list_claimed()}
-        claimed.update(path for build in local if not build.deployer for path in build.plan.patches)
+
+        # Any manifest that is left counts as applied as it is written.
+        claimed: set[str] = set()
+        for source in self.sources:
+            claimed |= source.list_claimed()
+        for candidate in local:
+            # A patch looks like an object, even in a Component that nothing uses.
+            if not candidate.deployer:
+                claimed.update(candidate.plan.patches)
         for path in self.paths:
             if path not in claimed and self._may_be_manifest(path):
                 source = FileSource(context, path)
@@ -187,20 +202,18 @@ class Inventory:
         )
 
     def _build_deployers(self) -> None:
+        """Build the sources that deploy other sources, until all of those are known."""
         while True:
             self._index()
-            known = [
-                *self.sources,
-                *(
-                    release
-                    for release in self._releases
-                    if all(earlier.is_tried for earlier in release.list_prerequisites())
-                ),
-            ]
+            known = list(self.sources)
+            for release in self._releases:
+                if all(earlier.is_tried for earlier in release.list_prerequisites()):
+                    known.append(release)
             pending = [source for source in known if not source.is_tried and source.deploys_others()]
             if not pending:
                 return
             for source in pending:
+                # No references have been followed yet, so this asks only whether it mentions kagent.
                 source.matters = source.is_needed(Needs(set(), [], set()))
                 self._build(source)
 
@@ -235,8 +248,9 @@ class Inventory:
         self._is_indexed = True
         self.context.owners = _map_owners(self.sources)
         self.context.graph = ObjectGraph(self.context.owners)
-        releases = (release for source in self.sources for release in source.list_releases())
-        self._releases = [release for release in releases if not self._is_known(release)]
+        self._releases = []
+        for source in self.sources:
+            self._releases += [release for release in source.list_releases() if not self._is_known(release)]
 
     def _choose(self, is_changed: Callable[[Source], bool], other: Inventory | None) -> list[Source]:
         """Mark the sources that matter, and return those to build next."""
@@ -250,25 +264,30 @@ class Inventory:
             if source.matters or (twin and twin.matters) or source.is_needed(needs):
                 for outer in source.chain:
                     outer.matters = True
+            # An edit alone does not justify downloading a chart.
             if not source.is_tried and (
                 source.matters or twin or (not source.is_remote and is_changed(source))
             ):
                 chosen.append(source)
         # A release is read again once the sources of its definition, repository and values have been built.
-        first = [
-            earlier for source in chosen for earlier in source.list_prerequisites() if not earlier.is_tried
-        ]
+        first = []
+        for source in chosen:
+            first += [earlier for earlier in source.list_prerequisites() if not earlier.is_tried]
         return list(dict.fromkeys(first or chosen))
 
     def _find_needs(self) -> Needs:
+        """Follow the references of the known agents, and collect the names that lead nowhere yet."""
         graph = self.context.graph
         start = [document for document in graph.objects if is_agent(document) or is_installation(document)]
-        start += (document for source in self.sources if source.matters for document in source.settings)
+        for source in self.sources:
+            if source.matters:
+                start += source.settings
         self._reached = set(graph.follow(start))
         names = {name for _, name in graph.dead_ends}
-        names.update(
-            reference.name for reference in graph.missing if reference.kind in ("Secret", "ConfigMap")
-        )
+        for reference in graph.missing:
+            # A generator or a name prefix may produce these under a name that no manifest has.
+            if reference.kind in ("Secret", "ConfigMap"):
+                names.add(reference.name)
         return Needs(
             self._reached,
             [words for words in map(split_words, names) if words],
@@ -279,18 +298,17 @@ class Inventory:
         """Yield the labels of the releases that may provide the Services at which MCP routes end."""
         releases = [source for source in (*self.sources, *self._releases) if isinstance(source, HelmSource)]
         for namespace, name in self.context.graph.dead_ends:
-            # A chart that nothing installs could go into any namespace.
-            near = [
-                source
-                for source in releases
-                if not source.definition or may_be_same(source.release.namespace, namespace)
-            ]
-            named = [source for source in near if source.may_provide(name) and not source.is_built]
-            # A namespace can have dozens of releases, so the others are tried only if no name fits.
-            others = [
-                source for source in near if source.definition and source.release.namespace == namespace
-            ]
-            yield from (source.label for source in named or others)
+            named, neighbors = [], []
+            for source in releases:
+                # A chart that nothing installs could go into any namespace.
+                if source.definition and not may_be_same(source.release.namespace, namespace):
+                    continue
+                if source.may_provide(name) and not source.is_built:
+                    named.append(source.label)
+                if source.definition and source.release.namespace == namespace:
+                    neighbors.append(source.label)
+            # A namespace can have dozens of releases, so its others are tried only if no name fits.
+            yield from named or neighbors
 
 
 def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:
@@ -333,9 +351,11 @@ def complete_both(base: Inventory, head: Inventory) -> None:
             has_changed(base, head, path) for path in source.inputs
         ):
             return True
+        # A Flux variable is defined in another source, so any edited line that names it counts.
         return any(name in list_edited_words() for name in source.list_variables())
 
     base_identities = base.list_identities()
     head.complete(is_changed)
+    # Each version builds what the other did, which may reveal more references. Repeat until neither does.
     while base.complete(other=head) and head.complete(is_changed, base):
         pass

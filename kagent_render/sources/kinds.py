@@ -41,6 +41,7 @@ from kagent_render.sources.substitution import list_variables
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
+# The kustomization fields, in lower case, that add objects but do not edit those of a base.
 _FIELDS_WITHOUT_EDITS: Final = (
     "apiversion",
     "kind",
@@ -52,7 +53,9 @@ _FIELDS_WITHOUT_EDITS: Final = (
     "generatoroptions",
     "helmglobals",
 )
+# Signs that a build may give an object a name that no manifest has.
 _RENAMES: Final = re.compile(rb"(?i)nameprefix|namesuffix|generator|replacements|/metadata/name|name:.*\$\{")
+# Signs that a template may print other objects with other values.
 _CONDITION: Final = re.compile(rb"\{\{-?\s*(if|with|range|define|block)\b|ternary")
 _READ_THE_DIFF: Final = "read the diff, and check what it does to agents"
 
@@ -205,7 +208,7 @@ class Source:
         parts: list[object] = []
         for path in sorted(self.inputs):
             for text in split_stream(self.checkout.peek(path).decode(errors="replace")):
-                for written in parse_secrets(text):
+                for written in _list_secret_names(text):
                     if written in (secret.ref.name or ""):  # A build may add a prefix or a suffix.
                         parts.append(without_comments(text))
         for kustomization in self.checkout.documents(secret.path):
@@ -243,6 +246,7 @@ class Source:
         )
 
     def _describe_origin(self, **fields: object) -> list[Document]:
+        """Return `settings`: a copy of `definition` whose spec has only `_ORIGIN_FIELDS` and `fields`."""
         if self.definition is None or not self.definition.ref.name:
             return []
         metadata = {"name": self.definition.ref.name, "namespace": self.definition.ref.namespace}
@@ -255,7 +259,7 @@ class Source:
         ]
 
 
-def parse_secrets(text: str) -> list[str]:
+def _list_secret_names(text: str) -> list[str]:
     """Return the names in a YAML document that defines or patches a Secret, up to the first variable."""
     if not re.search(r"""(?m)^[\s{-]{0,4}["']?kind["']?: *["']?Secret\b""", text):
         return []
@@ -380,6 +384,7 @@ class KustomizeSource(Source):
     def build(self) -> None:
         """See `Source`."""
         plan = self.candidate.plan
+        # A Flux or Argo CD path with no manifests here probably belongs to another repository.
         if (
             self.definition
             and plan.path
@@ -412,6 +417,7 @@ class KustomizeSource(Source):
             self._add_gap(
                 problems[0], [self._text, variables, self._options], {*self.inputs, *entry.variable_files}
             )
+            # An object whose kind is a variable could be an agent, even if nothing mentions kagent.
             self.matters |= problems[0].reason is Reason.VARIABLE_UNRESOLVED and self.is_built
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
@@ -552,6 +558,7 @@ class HelmSource(Source):
     def list_claimed(self) -> set[str]:
         """Return the files that Helm uses. A chart's directory may also hold manifests and other values."""
         templates = [path for path in self._chart_files if self.checkout.find_chart(path) is not None]
+        # Templates can read other files of the chart, as in `.Files.Get "prompts/a.txt"`.
         data = re.findall(rb'Files\.\w+[^"}]*"([^"%*]+)', b"\n".join(map(self.checkout.peek, templates)))
         names = [
             "/Chart.",
@@ -609,6 +616,7 @@ class HelmSource(Source):
                 "keep only credentials there",
             )
             self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)])
+        # If the output is unknown or uncertain, a change to any of these changes the gap.
         everything = [
             release.chart,
             options,
@@ -629,15 +637,11 @@ class HelmSource(Source):
             return
         self.is_built = True
         for dependency, problem in self._build.missing:
-            keys = [str(dependency.get("alias") or dependency.get("name")), "global", "tags"]
-            conditions = [
-                name.strip().split(".") for name in str(dependency.get("condition") or "").split(",")
-            ]
-            values = [
-                get_field(layer, *path)
-                for layer in self._values
-                for path in (*([key] for key in keys), *conditions)
-            ]
+            # Only the values that reach the missing subchart, or that enable it, can change what it deploys.
+            fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]
+            for condition in str(dependency.get("condition") or "").split(","):
+                fields.append(condition.strip().split("."))
+            values = [get_field(layer, *keys) for layer in self._values for keys in fields]
             self._add_gap(
                 problem,
                 [dependency, options, values],

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document, as_list
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
@@ -53,23 +53,21 @@ class Kustomizations:
         self.paths = list(filter(is_kustomization, paths))
         self._reader = reader
         self._loaded: dict[tuple[str, str], list[Any]] = {}
-        self._by_directory = {
-            posixpath.dirname(path) or ".": Document(path, found.value, found.locator)
-            for path in self.paths
-            for found in self._read(path)
-            if isinstance(found.value, dict)
-        }
-        self._by_directory |= {
-            f"{deployer.path} {deployer.value['metadata']}": deployer for deployer in deployers
-        }
+        self._by_directory: dict[str, Document] = {}
+        for path in self.paths:
+            for found in self._read(path):
+                if isinstance(found.value, dict):
+                    self._by_directory[posixpath.dirname(path) or "."] = Document(
+                        path, found.value, found.locator
+                    )
+        for deployer in deployers:
+            self._by_directory[f"{deployer.path} {deployer.value['metadata']}"] = deployer
         # A selector may match through a label that any kustomization adds.
-        self._labels = {
-            key
-            for each in self._by_directory.values()
-            for entry in ({"pairs": each.value.get("commonLabels")}, *as_list(each.value.get("labels")))
-            if isinstance(pairs := get_field(entry, "pairs"), dict)
-            for key in pairs
-        }
+        self._labels: set[str] = set()
+        for kustomization in self._by_directory.values():
+            self._labels.update(as_mapping(kustomization.value.get("commonLabels")))
+            for entry in as_list(kustomization.value.get("labels")):
+                self._labels.update(as_mapping(get_field(entry, "pairs")))
 
     @property
     def has_transformations(self) -> bool:
@@ -162,22 +160,24 @@ class Kustomizations:
             case "patches" | "patchesjson6902" | "patchesstrategicmerge":
                 changes = any(self._patches(kustomization, entry, item) for entry in entries)
             case "replacements":
-                loaded = (self._load(kustomization, get_field(entry, "path")) or [entry] for entry in entries)
-                targets = (
-                    target
-                    for group in loaded
-                    for replacement in group
-                    for target in as_list(get_field(replacement, "targets"))
-                )
-                changes = any(_selects(get_field(target, "select"), item, self._labels) for target in targets)
+                changes = any(self._replaces(kustomization, entry, item) for entry in entries)
             case "transformers":
-                configs = (
-                    config for entry in entries for config in self._load(kustomization, entry) or [None]
-                )
-                changes = any(_selects(get_field(config, "target"), item, self._labels) for config in configs)
+                changes = any(self._transforms(kustomization, entry, item) for entry in entries)
             case _:
                 changes = False
         return changes
+
+    def _replaces(self, kustomization: Document, entry: object, item: Document) -> bool:
+        for replacement in self._load(kustomization, get_field(entry, "path")) or [entry]:
+            for target in as_list(get_field(replacement, "targets")):
+                if _selects(get_field(target, "select"), item, self._labels):
+                    return True
+        return False
+
+    def _transforms(self, kustomization: Document, entry: object, item: Document) -> bool:
+        # A transformer that cannot be read has no `target`, so it counts as selecting every object.
+        configs = self._load(kustomization, entry) or [None]
+        return any(_selects(get_field(config, "target"), item, self._labels) for config in configs)
 
     def _patches(self, kustomization: Document, entry: object, item: Document) -> bool:
         if (target := get_field(entry, "target")) is not None:
@@ -194,13 +194,10 @@ class Kustomizations:
             return []
         key = kustomization.path, entry
         if key not in self._loaded:
-            values = (
-                document.value
-                for document in self._read(_resolve(kustomization, entry)) or _parse(entry.encode())
-            )
-            self._loaded[key] = [
-                item for value in values for item in as_list(get_field(value, "items") or value) or [value]
-            ]
+            self._loaded[key] = []
+            for document in self._read(_resolve(kustomization, entry)) or _parse(entry.encode()):
+                value = document.value
+                self._loaded[key] += as_list(get_field(value, "items") or value) or [value]
         return self._loaded[key]
 
     def _read(self, path: str) -> Sequence[YAMLDocument]:
@@ -256,12 +253,12 @@ def _container_images(item: Document) -> list[str]:
 
     Each image is listed in full, without its digest, and without its tag.
     """
-    images = [
-        str(get_field(container, "image"))
-        for container in as_list(get_field(item.value, "spec", "containers"))
-    ]
-    tagged = [image.partition("@")[0] for image in images]
-    return [*images, *tagged, *(image.rpartition(":")[0] for image in tagged)]
+    names = []
+    for container in as_list(get_field(item.value, "spec", "containers")):
+        image = str(get_field(container, "image"))
+        tagged = image.partition("@")[0]
+        names += [image, tagged, tagged.rpartition(":")[0]]
+    return names
 
 
 def _overlay_error(kustomization: Document, field: str, item: Document) -> Diagnostic:

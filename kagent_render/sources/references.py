@@ -136,6 +136,7 @@ def _collect(
 
 @cache
 def _guess_kind(keys: tuple[str, ...]) -> str | None:
+    # In `secretRef.name`, it is the enclosing field that says what is named.
     field = next(key for key in reversed(keys) if key not in ("name", "ref")).lower()
     return next((kind for pattern, kind in _KIND_BY_FIELD.items() if re.search(pattern, field)), None)
 
@@ -199,6 +200,7 @@ def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
 
 
 def _identify_subject(subject: object) -> tuple[str, object, object]:
+    """Return the kind, namespace and name of a binding's subject. A User or Group can stand for accounts."""
     name = str(get_field(subject, "name"))
     match name.split(":"):
         case ["system", "serviceaccount", namespace, account]:

@@ -107,6 +107,7 @@ class Release:
     ) -> None:
         """Append a values file whose name is relative to `directory`, or record that it is missing."""
         path = resolve_path(directory, str(name))
+        # Even an optional file is a problem if it is a link, URL or glob, because the deployer may find it.
         if path and checkout.exists(path):
             self.values.append(path)
         elif not optional or (path and checkout.follow_link(path)) or re.search(r"://|\*", str(name)):
@@ -337,6 +338,7 @@ def check_releases(
 
 
 def _is_built_by(release: Release, entry: EntryPoint, checkout: Checkout) -> bool:
+    """Return whether an entry point builds the release's chart with exactly the same values files."""
     chart = checkout.to_repository(entry.path)
     if chart != release.chart or release.flags or release.post_renderers or release.unread_values:
         return False

@@ -75,10 +75,9 @@ class _ProjectBuild:
         """Build the entry points, and return the files that belong to kustomize, Helm, Flux or Argo CD."""
         finder, builder = self._finder, self.builder
         deployer_files = [path for path, parsed in self._files.items() if parsed.mentions_deployer]
-        found = [
-            candidate for path in (*deployer_files, *kustomizations) for candidate in finder.candidates(path)
-        ]
-        found = [candidate for candidate in found if not finder.is_foreign(candidate)]
+        found = []
+        for path in (*deployer_files, *kustomizations):
+            found += [candidate for candidate in finder.candidates(path) if not finder.is_foreign(candidate)]
         relevant = list(filter(builder.leads_to_input, found))
         if self._config.entrypoints is None:
             peers = finder.outermost(found) if deployer_files else []

@@ -78,6 +78,7 @@ class UnreadFinder:
         if not path.endswith(_MANIFEST_LIKE) and not _SCRIPT.search(path):
             return None
         data = self._read(path)
+        # We cannot search such a file for "kagent", so only its location says whether it matters.
         if problem := find_opaque_content(data):
             is_near = path in self._relevant or posixpath.dirname(path) in self._directories
             return self._gap(path, f"this file {problem}", _USE_MANIFESTS) if is_near else None
@@ -112,9 +113,11 @@ class UnreadFinder:
         is_beside_agents = program == "Jsonnet" and directory in self._directories
         if not is_beside_agents and not mentions_kagent(path.encode() + self._read(path)):
             return None
+        # The gap covers the files that the program names, directly or through other files.
         files = [path]
         for file in files:
             files += [named for named in self._find_named(file, self._read(file)) if named not in files]
+        # An escape sequence hides which file is imported, so it could be any of them.
         if any(_ESCAPED_IMPORT.search(self._read(file)) for file in files):
             files += self._unread
         gap = self._gap(path, f"{program} is not read", _USE_MANIFESTS, files)
@@ -167,6 +170,7 @@ class UnreadFinder:
         return found
 
     def _is_kagent_values(self, path: str) -> bool:
+        """Return whether a file looks like Helm values for kagent's chart, or for a chart with agents."""
         if (path.endswith(".json") and "values" not in path) or is_kustomization(path):
             return False
         # Any YAML file in a chart with agents may be passed to `helm -f`.
@@ -267,6 +271,7 @@ def _list_path_patterns(application_set: Document) -> Iterator[str]:
 
 
 def _names_kagent_chart(document: Document) -> bool:
+    """Return whether a field such as `chart`, `chartName` or `chart.name` names kagent's chart."""
     for field, text in walk_fields(document.value):
         if is_kagent_chart(text) and re.search(r"(?i)chart(name|_ref|', 'name)?'\W*$", repr(field)):
             return True

@@ -136,12 +136,11 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
             used[CONFIG_API_VERSION, CONFIG_KIND, CONFIG_NAME, field, _setting_digest(value)].append(
                 boundary.bundle.path
             )
-    external = {
-        (entry.ref.kind, entry.ref.name)
-        for resolved in compiled.resolved.values()
-        for entry in resolved.inputs
-        if entry.external
-    }
+    external = set()
+    for resolved in compiled.resolved.values():
+        for entry in resolved.inputs:
+            if entry.external:
+                external.add((entry.ref.kind, entry.ref.name))
     return tuple(
         LockedInput(
             api_version, kind, name, content, tuple(paths), key=key, external=(kind, name) in external

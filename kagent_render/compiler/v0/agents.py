@@ -76,8 +76,10 @@ class Use:
 
     def data(self, config_map: Document) -> dict[str, Any]:
         """Return the keys and values that the agent reads from the given manifest of this ConfigMap."""
-        entries = (as_mapping(config_map.value.get(it)).items() for it in ("data", "binaryData"))
-        return {key: it for group in entries for key, it in group if self.keys is None or key in self.keys}
+        entries = (as_mapping(config_map.value.get(block)).items() for block in ("data", "binaryData"))
+        return {
+            key: value for group in entries for key, value in group if self.keys is None or key in self.keys
+        }
 
 
 @value_class
@@ -130,12 +132,14 @@ class V0Agent:
     @property
     def pinned_servers(self) -> set[tuple[str, str]]:
         """The namespace and name of each pinned MCP server that the agent uses."""
-        return {(use.pin.namespace, use.pin.server) for it in self.members for use in it.uses if use.pin}
+        return {
+            (use.pin.namespace, use.pin.server) for member in self.members for use in member.uses if use.pin
+        }
 
     @property
     def compiled(self) -> V0Agent | None:
         """The agent itself, or None if it has errors."""
-        return None if any(it.is_error for it in self.diagnostics) else self
+        return None if any(problem.is_error for problem in self.diagnostics) else self
 
 
 def compile_agents(
@@ -149,7 +153,7 @@ def compile_agents(
     resolver = _Resolver(documents, pins, find_service)
     agents: dict[PairRef, V0Agent] = {}
     for (kind, namespace, name), copies in resolver.objects.items():
-        for document in (it for it in copies if is_foreign_agent(it.ref.group, kind)):
+        for document in (copy for copy in copies if is_foreign_agent(copy.ref.group, kind)):
             pair = PairRef(namespace, kind.lower(), name)
             diagnostics = list(_check_agent(document))
             if len(copies) > 1:
@@ -161,7 +165,9 @@ def compile_agents(
             members = tuple(resolver.expand(document, "", name, set(), diagnostics))
             diagnostics += find_refusals(members)
             found = escalate_warnings(diagnostics, strict=strict)
-            agents[pair] = V0Agent(pair, document, members, tuple(it.with_pair(pair) for it in found))
+            agents[pair] = V0Agent(
+                pair, document, members, tuple(problem.with_pair(pair) for problem in found)
+            )
     return [agents[pair] for pair in sorted(agents)]
 
 
@@ -226,7 +232,7 @@ class _Resolver:
             ref = document.ref
             if ref.group in ("", v0.OLD_GROUP) or is_foreign_agent(ref.group, ref.kind):
                 copies = self.objects[ref.kind, ref.namespace or "", ref.name or ""]
-                if ref.kind != "Secret" and all(it.value != document.value for it in copies):
+                if ref.kind != "Secret" and all(copy.value != document.value for copy in copies):
                     copies.append(document)
 
     def expand(
@@ -237,14 +243,21 @@ class _Resolver:
             yield Member(path, name, None)
             return
         seen.add(agent)
-        uses = [self._find(agent, agent, it) for it in v0.list_references(agent)]
-        referrers = [agent, *(it for use in uses if "agent" not in use.tool for it in use.definitions)]
-        uses += [self._find(agent, it, each) for it in referrers for each in v0.list_data_references(it)]
+        uses = [self._find(agent, agent, reference) for reference in v0.list_references(agent)]
+        referrers = [
+            agent,
+            *(definition for use in uses if "agent" not in use.tool for definition in use.definitions),
+        ]
+        uses += [
+            self._find(agent, referrer, each)
+            for referrer in referrers
+            for each in v0.list_data_references(referrer)
+        ]
         prompt, uses = _compose_prompt(agent, uses, diagnostics)
         diagnostics += (*_find_mutable_sources(agent), *_check_uses(uses))
-        diagnostics += (replace(it, severity=Severity.WARNING) for it in check_variables(agent))
+        diagnostics += (replace(problem, severity=Severity.WARNING) for problem in check_variables(agent))
         yield Member(path, name, agent, prompt, tuple(uses))
-        for use in {it.label: it for it in uses if it.field[-2:] == ("agent", "name")}.values():
+        for use in {use.label: use for use in uses if use.field[-2:] == ("agent", "name")}.values():
             step = ".".join(reversed(use.name.split("/"))) + ("" if use.kind == "Agent" else f".{use.kind}")
             child = f"{path}/{step}" if path else step
             if use.definitions:
@@ -260,9 +273,9 @@ class _Resolver:
             service = self._find_service(name, namespace)
             found = self.objects.get(("MCPServer", namespace, name)) or ([service] if service else [])
 
-        def distance(it: Document) -> tuple[bool, bool, int]:
-            shared = set(enumerate(it.path.split("/"))) & set(enumerate(agent.path.split("/")))
-            return is_external(it), it.entrypoint != agent.entrypoint, -len(shared)
+        def distance(candidate: Document) -> tuple[bool, bool, int]:
+            shared = set(enumerate(candidate.path.split("/"))) & set(enumerate(agent.path.split("/")))
+            return is_external(candidate), candidate.entrypoint != agent.entrypoint, -len(shared)
 
         pin = self._pins.get((namespace, name)) if "mcpServer" in reference.field else None
         pin = pin and pin.select(get_list(referrer.value, *reference.field[:-1], "toolNames"))
@@ -276,8 +289,8 @@ def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
         field = (*use.field[:-1], "toolNames")
         if use.pin:
             unknown = use.pin.check_names(use.referrer, field, get_list(use.referrer.value, *field))
-            yield from (replace(it, severity=Severity.WARNING) for it in unknown)
-    for use in (it for it in uses if not it.definitions and it.kind != "Secret"):
+            yield from (replace(problem, severity=Severity.WARNING) for problem in unknown)
+    for use in (use for use in uses if not use.definitions and use.kind != "Secret"):
         namespace, _, name = use.name.rpartition("/")
         reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
@@ -293,15 +306,17 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
     text = get_field(agent.value, *v0.DECLARATIVE, "systemMessage") or ""
     sources: dict[str, str] = {}
     aliases: dict[FieldPath, str] = {}
-    for use in sorted((it for it in uses if v0.is_prompt_source(it.field)), key=lambda it: len(it.field)):
-        data = {key: str(it) for found in use.definitions[:1] for key, it in use.data(found).items()}
+    for use in sorted(
+        (use for use in uses if v0.is_prompt_source(use.field)), key=lambda use: len(use.field)
+    ):
+        data = {key: str(value) for found in use.definitions[:1] for key, value in use.data(found).items()}
         if "systemMessageFrom" in use.field:
             text = next(iter(data.values()), f"({use.label}, key {', '.join(use.keys or ())})")
             continue
         alias = aliases[use.field] = get_field(agent.value, *use.field[:-1], "alias") or use.name
         named = () if use.definitions else re.findall(rf'["`]{re.escape(alias)}/([^"`]*)', text)
         data |= {key: f"({use.label}, key {key})" for key in named}
-        sources |= {f"{alias}/{key}": it for key, it in data.items()}
+        sources |= {f"{alias}/{key}": text for key, text in data.items()}
     if not aliases:  # kagent expands the template only if it has data sources.
         return text, uses
     from kagent_render.common.gotemplate.exec import TemplateContext, parse_template  # slow to import
@@ -311,7 +326,7 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
         "AgentName": agent.ref.name or "",
         "AgentNamespace": agent.ref.namespace or "",
         "Description": get_field(agent.value, "spec", "description") or "",
-        "ToolNames": tuple(name for it in tools for name in get_list(it, "mcpServer", "toolNames")),
+        "ToolNames": tuple(name for tool in tools for name in get_list(tool, "mcpServer", "toolNames")),
         "SkillNames": tuple(name for _, name, _ in v0.list_skills(agent)),
     }
     try:
@@ -323,6 +338,6 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
         hint = "correct the template; until then, kagent rejects the agent and the lock has the raw template"
         diagnostics.append(_warn(agent, reason, (*v0.DECLARATIVE, "systemMessage"), message, hint))
         return text, uses
-    included = [it.rpartition("/") for it in result.included]
+    included = [include.rpartition("/") for include in result.included]
     keys = {at: tuple(key for name, _, key in included if name == alias) for at, alias in aliases.items()}
-    return result.text, [replace(it, keys=keys.get(it.field, it.keys)) for it in uses]
+    return result.text, [replace(use, keys=keys.get(use.field, use.keys)) for use in uses]

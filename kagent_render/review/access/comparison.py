@@ -81,7 +81,9 @@ class AccessComparison:
                 for name in list_subjects(binding):
                     account = Account(name, list(self._deployments[side].rbac.resolve(binding, name[0])))
                     profile.add_accounts(str(account), [account])
+                    # Only accounts in both profiles are compared, and a first binding must count as a gain.
                     old.add_accounts(str(account), [])
+                    # No catalog says what these workloads do, so they may use every permission.
                     new.opaque.add(str(account))
         return list(_compare_permissions(old, new))
 
@@ -106,7 +108,9 @@ class AccessComparison:
         )
 
     def _compare_trust(self, old: Profile, new: Profile) -> Iterator[Change]:
+        """Report Secrets that go to a new place, and images from a new repository."""
         for secret, place in sorted(new.secrets - old.secrets):
+            # A host that already gets a Secret learns nothing new. An agent that can read it itself does.
             if place in (PROMPT, CONTAINER):
                 yield _gain(topics.ABILITY, f"now gets {secret} in {place}")
             elif (secret, place) not in self._trusted:
@@ -148,6 +152,7 @@ def _loss(topic: Topic, name: str) -> Change:
 
 
 def _place(grant: Grant) -> tuple[str, ...]:
+    """Return the builds or files of a grant's binding and role, which stand for its environment."""
     return tuple(
         source.entrypoint or source.path for source in (grant.binding, grant.role) if source and source.path
     )
@@ -165,6 +170,7 @@ class _Precedents:
         self._old_places = set(map(_place, old))
 
     def accepts(self, old: Grant | None, new: Grant | None) -> bool:
+        """Return whether `old` counts. A grant is None for an ability that needs no RBAC."""
         if old is None:
             return True
         is_replaced = _content(old) not in self._new
@@ -198,6 +204,7 @@ def _find_uncovered(
         abilities = (power.ability, Ability.UNKNOWN) if power.ability is Ability.WRITE else (power.ability,)
         held = set()
         for (needs_approval, _), other in distinct.items():
+            # Having an ability with approval is no precedent for having it without.
             if other.ability not in abilities or (needs_approval and not tool.needs_approval):
                 continue
             is_in_scope = other.namespace == power.namespace or (other.namespace == ANY and power.namespace)

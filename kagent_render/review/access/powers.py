@@ -187,6 +187,7 @@ def list_direct_powers(grant: Grant, requests: Permissions, *, escalates: bool =
 
 @lru_cache(maxsize=4096)
 def _classify(permissions: Permissions, requests: Permissions, escalates: bool, scope: str) -> list[Power]:
+    """Return the abilities in `scope` that come from the `requests` that `permissions` allow."""
     allowed, powers = _intersect(permissions, requests), []
     writes = _intersect(allowed, _WRITES)
     # These store nothing. But a fixed command in a Pod, as in Cilium's tools, is run to make a change.
@@ -194,6 +195,7 @@ def _classify(permissions: Permissions, requests: Permissions, escalates: bool, 
     if writes := frozenset(write for write in writes if not write.is_within(ignored)):
         powers.append(Power(Ability.CHANGE_CLUSTER, scope, writes))
 
+    # A patch counts as a read only if the model chooses the request. An empty name means every Secret.
     names = {read.name for read in _intersect(allowed, _SECRET_READS) if escalates or read.verb != "patch"}
     if "" in names:
         powers.append(Power(Ability.READ_SECRETS, scope))

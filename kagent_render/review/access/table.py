@@ -40,13 +40,20 @@ code { font-size: 13px; overflow-wrap: anywhere; unicode-bidi: isolate }
 
 
 def _format_cell(agent: _Json, ability: Ability) -> str:
-    entries = [entry for entry in agent["abilities"] if entry["ability"] == ability]
+    entries, has_unknown = [], False
+    for entry in agent["abilities"]:
+        has_unknown |= entry["ability"] == Ability.UNKNOWN
+        if entry["ability"] == ability:
+            entries.append(entry)
     if not entries:
-        return "?" if any(entry["ability"] == Ability.UNKNOWN for entry in agent["abilities"]) else _NONE
+        return "?" if has_unknown else _NONE
+    # A cell shows the worst case: what needs no approval, and then what applies in every namespace.
     entries = [entry for entry in entries if not entry["approval"]] or entries
     entries = [entry for entry in entries if entry["namespaces"] == ["*"]][:1] or entries
-    namespaces = sorted({name for entry in entries for name in entry["namespaces"]})
-    scope = "all" if namespaces == ["*"] else printable(",".join(namespaces)) or "yes"
+    namespaces: set[str] = set()
+    for entry in entries:
+        namespaces.update(entry["namespaces"])
+    scope = "all" if namespaces == {"*"} else printable(",".join(sorted(namespaces))) or "yes"
     if len(scope) > _MAX_SCOPE_LENGTH:
         scope = f"{len(namespaces)} ns"
     if all(entry["assumed"] for entry in entries):
