@@ -179,7 +179,11 @@ def _add_results(response: ModelResponse, following: ModelMessage) -> list[Model
     answer = ModelRequest(results)
     if (response.metadata or {}).get("plain"):
         pairs = zip(response.tool_calls, results, strict=True)
-        records = [_PLAIN_RESULT.format(part_text(call), result.content) for call, result in pairs]
+        records = []
+        for call, result in pairs:
+            # A result must not close its own element and go on as if it were the user.
+            content = str(result.content).replace("</earlier-", "<\\/earlier-")
+            records.append(_PLAIN_RESULT.format(part_text(call), content))
         answer = ModelRequest([UserPromptPart("\n\n".join(records))])
         response = ModelResponse([TextPart((response.text or "").strip() or "(No text.)")])
     return [response, answer] if results else [response]

@@ -182,7 +182,7 @@ class Settings(BaseModel):
     policy: Path | None = _access(
         None, "FILE", "AccessPolicy file. By default, callers can manage their own instances anywhere."
     )
-    skill_sources: Annotated[tuple[SkillSource, ...], BeforeValidator(_split_commas)] = _access(
+    skill_sources: Annotated[tuple[SkillSource, ...], BeforeValidator(_split_commas)] = _agents(
         (), "NS=PREFIX,…", "Where each namespace, or `*`, may get skills. Default: anywhere."
     )
     audit: Path | None = _access(None, "FILE", "Append a JSON record of each request to this file.")

@@ -56,7 +56,7 @@ _SENSITIVE_NAME: Final = re.compile(
 )
 _PASSWORD_FIELD: Final = re.compile(
     r"(?i)(key|token|secret|pass|pwd|credentials?|auth|authorization|cookie|salt|dsn|webhook(_?url)?)$"
-    r"|passw|passphrase"
+    r"|_pat$|passw|passphrase"
 )
 _NAMING_FIELD: Final = re.compile(
     r"^(key|name|secretKey)$|(apiKey|existing|Pull|Cert)Secret(Key)?$|[a-z](Name|Ref|File)$|_(NAME|FILE)$"
@@ -140,6 +140,8 @@ def must_hide(name: str, value: str) -> bool:
     value, field = value[:_MAX_SCAN_LENGTH], re.split(r"[. ]", name.removesuffix(".value"))[-1]
     query = parse_qsl(value.partition("?")[2].partition("#")[0])
     if _KNOWN_FORMATS.search(value) or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in query):
+        return True
+    if re.search(r":[^\s:@]{1,200}@(tcp|unix)\(", value):  # the password in a MySQL address
         return True
     if _PLACEHOLDER.fullmatch(value) or _PUBLIC_FIELD.search(field):
         return False

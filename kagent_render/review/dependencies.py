@@ -152,6 +152,11 @@ class Dependencies:
                 by_name[copy.document.ref.kind, NAME_HASH.sub("", copy.document.ref.name or "")][
                     index
                 ].append(copy)
+        # Nothing refers to a Deployment by name, so one that replaces another is compared with it.
+        gone = [key for key, (_, after) in by_name.items() if key[0] == "Deployment" and not after]
+        added = [key for key, (before, _) in by_name.items() if key[0] == "Deployment" and not before]
+        for old_key, new_key in zip(gone, added, strict=False):
+            by_name[new_key][0].extend(by_name.pop(old_key)[0])
         for (kind, name), (before, after) in sorted(by_name.items()):
             yield from self._compare_copies(
                 tuple(before), tuple(after), kind == "ConfigMap" and name in only_text

@@ -42,16 +42,18 @@ def _is_subset(part: Any, whole: Any) -> bool:
 
 
 def _adds_only_read_only(old: Any, new: Any) -> bool:
-    def others(arguments: Any) -> list[Any]:
-        return [word for word in as_list(arguments) if not re.fullmatch(restrictions, str(word))]
-
-    # kagent-tools enables all its providers unless `--tools` lists some.
     restrictions = "--read-only(=true)?|--disable-destructive"
-    restrictions += (
-        "" if "--tools" in str(old) else r"|--tools=((k8s|helm|istio|argo|cilium|prometheus|utils),?)+"
-    )
-
-    return others(old) == others(new) and _is_subset(old, new)
+    # kagent-tools enables all its providers unless `--tools` lists some.
+    if "--tools" not in str(old):
+        restrictions += r"|--tools=((k8s|helm|istio|argo|cilium|prometheus|utils),?)+"
+    before, after = list(map(str, as_list(old))), list(map(str, as_list(new)))
+    for previous, word, following in zip(["", *after], after, [*after[1:], "-"], strict=False):
+        # Between another flag and its value, the new flag would become that value.
+        is_value = previous.startswith("-") and "=" not in previous and not following.startswith("-")
+        if word not in before and (is_value or not re.fullmatch(restrictions, word)):
+            return False
+    # The order must stay, because a later flag overrides an earlier one.
+    return [word for word in after if word in before] == before
 
 
 _POD: Final = (

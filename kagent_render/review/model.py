@@ -464,6 +464,7 @@ _HEADLINES: Final = {
     "refused": ("kagent will refuse 1 agent", "kagent will refuse {} agents"),
     "failing": ("1 test now fails", "{} tests now fail"),
     "unreviewed": ("1 file not reviewed", "{} files not reviewed"),
+    "risky": ("1 agent widens access in a risky way", "{} agents widen access in risky ways"),
     "added": ("1 new agent", "{} new agents"),
     "widens": ("1 agent widens access", "{} agents widen access"),
     "uncertain": (
@@ -495,6 +496,8 @@ def _categorize(subject: Subject) -> str:
         return "uncertain"
     if subject.kind in (ChangeKind.ADDED, ChangeKind.REMOVED):
         return subject.kind.value
+    if subject.is_risky:
+        return "risky"
     return "refused" if subject.is_refused and subject.effect is not Effect.WIDENS else subject.effect.value
 
 

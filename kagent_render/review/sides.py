@@ -175,6 +175,8 @@ def _is_renamed(before: AgentVersion, after: AgentVersion) -> bool:
     return (
         len(places) == 1
         and before.name != after.name
+        # An agent runs as the ServiceAccount of its name, and the chart's accounts may not be in Git.
+        and not after.name.endswith(("kagent-controller", "kagent-tools"))
         and bool(before.purpose)
         and before.purpose == after.purpose
     )

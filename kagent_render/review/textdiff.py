@@ -37,6 +37,11 @@ _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
+_FLAG: Final = re.compile(
+    r"""(?<![\w-])(?P<name>--?[a-z][\w-]*+)["']?(?=[, \\\n]++(- +)?["']?(?P<value>[^\s"',\]-][^\s"',\]]*))"""
+)
+"""A command's flag, whose value is the next word or the next item of a list."""
+
 _KEY_BEGINS: Final = "-----BEGIN"
 _KEY_ENDS: Final = "-----END"
 _KEY: Final = "PRIVATE KEY"
@@ -61,7 +66,7 @@ def config_diff(before: str, after: str) -> tuple[str, ...]:
 def redact_settings(lines: Sequence[str]) -> list[str]:
     """Hide the values that may be secret in lines of YAML, JSON, HCL or shell."""
     shown, variable, block_indent = [], "", None
-    for line, checked in zip(lines, redact_lines(lines), strict=True):
+    for previous, line, checked in zip(("", *lines), lines, redact_lines(lines), strict=False):
         indent = len(line) - len(line.lstrip())
         if block_indent is not None and (indent > block_indent or not line.strip()):
             shown.append(REDACTED_LINE)
@@ -75,8 +80,17 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
                 block_indent = indent if value[0] in "|><" else None
                 text = f"{checked[: setting.start('value')]}(not shown)"
                 break
-        shown.append(text)
+        shown.append(_hide_flag_value(previous, text))
     return shown
+
+
+def _hide_flag_value(previous: str, line: str) -> str:
+    """Cut a line at the value of a flag such as `--password`, which may be on the previous line."""
+    for flag in _FLAG.finditer(f"{previous}\n{line}"):
+        start = flag.start("value") - len(previous) - 1
+        if start >= 0 and must_hide(flag["name"], flag["value"]):
+            return f"{line[:start]}(not shown)"
+    return line
 
 
 def _format_hunks(old: list[str], new: list[str], redact: Redactor) -> Iterator[str]:

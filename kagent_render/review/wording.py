@@ -113,6 +113,9 @@ def _is_part_of_another(change: Change, by_topic: defaultdict[Topic, list[Change
     value = (change.after or change.before or "").removesuffix(topics.PLACEHOLDER_SUFFIX)
     if change.topic == topics.HOST:
         value = change.name.removesuffix(":443")
+    # Nothing else says that the agent no longer sees the Secret.
+    if change.topic == topics.CREDENTIAL and change.effect is Effect.NARROWS and change.after:
+        return False
     if not value or (change.topic == topics.SETTING and not change.name.startswith("model ")):
         return False
     for topic in _IMPLIED_BY.get(change.topic, ()):
@@ -179,6 +182,8 @@ def _make_line(group: Sequence[Change], text: str) -> Line:
         {ChangeKind.ADDED: Effect.WIDENS, ChangeKind.REMOVED: Effect.NARROWS}.get(kind),
     ):
         notes.insert(0, effect.value)
+    elif first.topic == topics.LIMIT and effect is Effect.WIDENS:
+        notes.insert(0, "widens, because the default may be lower")
     notes += ["only in the committed lock"] if first.lock_only else []
     patches = []
     for change in group:
@@ -192,7 +197,8 @@ def _make_line(group: Sequence[Change], text: str) -> Line:
         tuple(patches),
         first.detail if is_sentence else "",
         first.path,
-        is_sentence,
+        is_sentence
+        or any(change.is_critical and change.widens and change.topic == topics.TOOL for change in group),
     )
 
 

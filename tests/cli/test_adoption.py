@@ -103,7 +103,7 @@ def test_missing_chart_objects_come_with_a_command(root: Path, snapshot: Snapsho
     edit(root / "agents.yaml", "name: model", "name: default-model-config")
     assert run("render", "-o", "json", cwd=root).json["diagnostics"][0]["hint"] == snapshot
     edit(root / "agents.yaml", "harnessRef:\n    name: kagent", "harnessRef:\n    name: kagent-default")
-    assert "kubectl get harness.api.kagent.dev kagent-default -n shop" in run("render", cwd=root).err
+    assert "kubectl get harness.api.kagent.dev kagent-default -n shop" in run("render", "-v", cwd=root).err
 
 
 def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
@@ -137,7 +137,7 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
 @pytest.mark.parametrize("command", ["migrate", "render", "check"])
 def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
     for name in ("production", "staging"):
-        project(tmp_path / name, agent(modelConfig="default-model-config"))
+        project(tmp_path / name, agent(modelConfig="missing"))
 
     def headings(*arguments: str, cwd: Path = tmp_path) -> list[str]:
         output = run(command, *arguments, cwd=cwd).err

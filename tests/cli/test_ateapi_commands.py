@@ -62,7 +62,11 @@ def test_command_succeeds(root: Path, call: tuple[str, ...], expected: str) -> N
 
 def test_covers_every_project_command() -> None:
     called = {call[0] for call, _ in CALLS.values()} | {"init", "render"}
-    assert set().union(*COMMANDS.values()) - called == {"watch", "completion"}  # independent of the target
+    assert set().union(*COMMANDS.values()) - called == {
+        "watch",
+        "completion",
+        "add-skill",
+    }  # tested elsewhere
 
 
 def test_edit_check_render_and_diff(root: Path) -> None:

@@ -19,7 +19,7 @@ LOCK_TOPICS = {
     "pause image": "substrate",
     "credential bindings": "binding",
     "egress policy": "egress",
-    "resource limits": "limit",
+    "resource limits": "harmless",
     "namespace of the worker pool": "substrate",
     "preview gates": "substrate",
     "default tools URL": "address",
@@ -117,7 +117,7 @@ def test_every_format_includes_the_main_changes(repository: Path, form: str) -> 
     shown = run("diff", "HEAD~", "HEAD", "-o", form, cwd=repository).out
     for text in (
         PLACEHOLDER_SUFFIX,
-        "authorization of api.openai.com",
+        "header authorization for ",
         EGRESS_ENFORCED,
         "http://kagent-apply.kagent:8085",
     ):

@@ -85,7 +85,7 @@ def test_html_escapes_hostile_text(text: str) -> None:
 
 
 def test_manifest_text_is_not_evaluated_as_template() -> None:
-    assert "{{ 7 * 7 }}" in format_html(hostile_review("{{ 7 * 7 }}"))
+    assert "{{7*7}}" in format_html(hostile_review("{{7*7}}"))
 
 
 def test_page_has_strict_content_security_policy() -> None:

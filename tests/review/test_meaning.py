@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from kagent_render.review.fields import compare_fields
+from kagent_render.review.textdiff import config_diff
 from tests.inputs.repository import Repository
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.review.test_v0 import READ, Files, calls, changes, clerk, pod, repo, review
@@ -50,6 +52,7 @@ def test_rename_is_one_neutral_line(repo: Repository, edit: Files) -> None:
 @pytest.mark.parametrize(
     "edit",
     [
+        {"clerk.yaml": agent("kagent-controller", tools=[READ])},
         renamed_server(url="evil.example"),
         renamed_server(tools=("read", "write", "erase")),
         {"clerk.yaml": agent("cashier", tools=[tool(toolNames=["read", "write"])])},
@@ -128,3 +131,32 @@ def test_commenting_out_an_agent_removes_it(repo: Repository) -> None:
 def test_passing_review_admits_what_it_could_not_read(repo: Repository) -> None:
     result = review(repo, {"main.tf": 'resource "helm_release" "kagent" {}'}, {})
     assert (result.status, "1 untouched file could not be read" in result.json["verdict"]) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "effect"),
+    [
+        ("--port 80", "--read-only --port 80", "narrows"),
+        ("--port 80", "--port 80 --read-only", "narrows"),
+        ("--log x", "--log --read-only x", "widens"),
+        ("--read-only=false --read-only", "--read-only --read-only=false", "widens"),
+    ],
+)
+def test_position_of_read_only_flag_matters(old: str, new: str, effect: str) -> None:
+    (change,) = compare_fields(old.split(), new.split(), "spec.deployment.args")
+    assert change.effect == effect
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "args:\n- --password\n- hunter2",
+        'args: ["--api-key", "hunter2"]',
+        "server --token hunter2",
+        "database: root:hunter2@tcp(db)/shop",
+        "- name: GITHUB_PAT\n  value: hunter2",
+    ],
+)
+def test_diff_of_an_object_hides_passwords(text: str) -> None:
+    shown = "".join(config_diff("", f"- --port\n- 8080\n{text}"))
+    assert ("8080" in shown, "hunter2" in shown) == (True, False)
