@@ -29,6 +29,9 @@ def align_renames(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fa
             old = [_move(fact, before.path, after.path) for fact in old]
             changes.append(renamed("sub-agent", before.path, after.path))
     for before, after in list(_find_moved(old, new, topics.SERVER)):
+        # An MCPServer that is now behind a RemoteMCPServer still runs, and is compared as a dependency.
+        if before.name.startswith("MCPServer ") and after.name.startswith("RemoteMCPServer "):
+            old = [fact for fact in old if fact.topic != topics.SETTING or fact.parent != before.parent]
         old = [_rename(fact, before.name, after.name) if fact.path == before.path else fact for fact in old]
         changes.append(
             renamed("server", before.name.partition(" ")[2], after.name.partition(" ")[2], after.path)

@@ -9,6 +9,7 @@ import io
 import os
 import posixpath
 import stat
+import weakref
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -241,6 +242,8 @@ class GitIndex:
 
     def __init__(self, repository: Path, index: Path | None = None) -> None:
         self._repository = open_repository(repository)
+        # dulwich prints a traceback if its packs are still open when Python exits.
+        weakref.finalize(self, self._repository.close)
         entries, self._conflicts = _read_entries(self._repository, index)
         self._entries = {path: entry for path, entry in entries.items() if _is_file(path, entry)}
         self._others = {path: entry for path, entry in entries.items() if path not in self._entries}
@@ -338,6 +341,8 @@ class GitRevision:
 
     def __init__(self, repository: Path, revision: str) -> None:
         self._repository = open_repository(repository)
+        # dulwich prints a traceback if its packs are still open when Python exits.
+        weakref.finalize(self, self._repository.close)
         commit = resolve_commit(self._repository, revision)
         self.commit = commit.id.decode("ascii")
         self._root: str = commit.tree.decode("ascii")

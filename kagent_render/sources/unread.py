@@ -246,7 +246,7 @@ class UnreadFinder:
                         or mentions_kagent(path.encode() + self._read(path))
                     ):
                         files.append(path)
-        elif not _embeds_agents(document):
+        elif not _embeds_agents(document) and not _is_agent_of_another_product(document):
             return None
         message = f"the objects that this {sanitize_text(ref.kind)} creates are not built"
         gap = self._gap(document.path, message, "read the diff, and check what it does to agents", files)
@@ -297,3 +297,10 @@ def _embeds_agents(document: Document) -> bool:
     # A kind that is still a variable may become anything.
     is_disguised = "${" in f"{document.ref.kind}{document.ref.api_version}{list(document.value)}"
     return is_disguised or _names_kagent_chart(body)
+
+
+def _is_agent_of_another_product(document: Document) -> bool:
+    """Return whether another product, such as agentregistry, may deploy this object as a kagent agent."""
+    if document.ref.kind != "Agent" or document.ref.group.endswith("kagent.dev"):
+        return False
+    return mentions_kagent(f"{document.path} {document.value!r}".encode(errors="replace"))

@@ -160,3 +160,16 @@ def test_position_of_read_only_flag_matters(old: str, new: str, effect: str) -> 
 def test_diff_of_an_object_hides_passwords(text: str) -> None:
     shown = "".join(config_diff("", f"- --port\n- 8080\n{text}"))
     assert ("8080" in shown, "hunter2" in shown) == (True, False)
+
+
+@pytest.mark.parametrize(("arguments", "status"), [(["--read-only"], 0), ([], 1)])
+def test_same_server_through_a_remote_server(repo: Repository, arguments: list[str], status: int) -> None:
+    remote = manifest("RemoteMCPServer", "files", {"description": "", "url": "http://files.shop:3000/mcp"})
+    edit = kmcp(port=3000, args=arguments) | clerk(tools=[tool("files", toolNames=["list"])])
+    result = review(repo, kmcp(port=3000, args=["--read-only"]), {**edit, "remote.yaml": remote})
+    assert result.status == status, changes(result)
+
+
+@pytest.mark.parametrize(("path", "status"), [("kagent/helper.yaml", 1), ("logs/shipper.yaml", 0)])
+def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, status: int) -> None:
+    assert review(repo, {}, {path: manifest("Agent", "helper", {}, "example.dev/v1")}).status == status
