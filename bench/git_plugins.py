@@ -10,13 +10,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.fetch_plugins import FILES, JOBS
 from bench.measure import PROGRAM, PYTHON, run
 from bench.repositories import CONFIG, HARNESS
 from bench.workspace import IDENTITY
 from kagent_render.manifests.packages.plugin import SCHEMA
 
-BUDGET = 1.0
+JOBS = 8
+FILES = 10
 RENDER_BUDGET = 1.5
 """The budget for a complete `render`, which does more work than the baseline."""
 
@@ -48,12 +48,6 @@ class Plugins:
     def _environment(self) -> dict[str, str]:
         """Put the fetcher's temporary clones on the same file system as the baseline's clones."""
         return {"TMPDIR": str(self.directory)}
-
-    def fetch(self) -> float:
-        """Time the built-in fetcher in a new process."""
-        list_file = self.directory / "plugins.json"
-        list_file.write_text(json.dumps([[f"{self.url}/{name}", at] for name, at in self.commits.items()]))
-        return run(PYTHON, "-m", "bench.fetch_plugins", str(list_file), environment=self._environment).seconds
 
     def render(self) -> float:
         """Time a `render` of one agent per plugin, with an empty cache."""

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 from bench import (
     committed_revisions,
-    fetch_plugins,
     git_plugins,
     instance_store,
     service_suite,
@@ -71,12 +70,13 @@ def check(directory: Path, size: Size) -> Iterator[Result]:
         next(edits)
         return repository.kagent("check", status=1).seconds
 
+    baseline = repository.time_actor_templates()
     for label, subject in {
         "nothing changed": lambda: repository.kagent("check").seconds,
         "one file changed": check_edited,
     }.items():
-        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
-        yield ratio_result(f"check {size.templates:,}, warm, {label}", ratio, 0.4, "kubectl kustomize")
+        ratio = alternate(subject, baseline, size.rounds)
+        yield ratio_result(f"check {size.templates:,}, warm, {label}", ratio, 0.2, "kubectl kustomize")
 
 
 def _rotate_edits(repository: Repository) -> Iterator[None]:
@@ -117,8 +117,8 @@ def render(directory: Path, size: Size) -> Iterator[Result]:
         repository.clear()
         return repository.kagent("render").seconds
 
-    ratio = alternate(render_cold, lambda: rendered.kustomize().seconds, size.rounds)
-    yield ratio_result(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
+    ratio = alternate(render_cold, rendered.time_actor_templates(), size.rounds)
+    yield ratio_result(f"render {size.templates:,}, cold", ratio, 0.8, "kubectl kustomize")
 
 
 def overlay(directory: Path, size: Size) -> Iterator[Result]:
@@ -217,19 +217,11 @@ def yaml(_: Path, size: Size) -> Iterator[Result]:
 
 
 def git(directory: Path, size: Size) -> Iterator[Result]:
-    """Measure fetching plugins from separate Git repositories, alone and as part of `render`."""
-    baseline = "git fetch --depth 1"
+    """Measure a `render` that fetches plugins from separate Git repositories."""
     with git_plugins.serve_plugins(directory, size.plugins) as plugins:
-        for label, subject, budget in (
-            (
-                f"{size.plugins} Git plugins by commit, {fetch_plugins.JOBS} at a time",
-                plugins.fetch,
-                git_plugins.BUDGET,
-            ),
-            (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.RENDER_BUDGET),
-        ):
-            ratio = alternate(subject, plugins.fetch_with_git, 3 * size.rounds)
-            yield ratio_result(label, ratio, budget, baseline)
+        ratio = alternate(plugins.render, plugins.fetch_with_git, 3 * size.rounds)
+    label = f"render with {size.plugins} Git plugins, cold"
+    yield ratio_result(label, ratio, git_plugins.RENDER_BUDGET, "git fetch --depth 1")
 
 
 def revisions(directory: Path, size: Size) -> Iterator[Result]:

@@ -44,6 +44,13 @@ class Repository:
         """Run `kubectl kustomize` over the output."""
         return run(KUBECTL, "kustomize", str(self.root / "rendered"))
 
+    def time_actor_templates(self) -> Callable[[], float]:
+        """Return a timer that runs `kubectl kustomize` over a copy of the output that lists no locks."""
+        copy = shutil.copytree(self.root / "rendered", self.root.parent / "actor-templates")
+        for path in copy.rglob("kustomization.yaml"):
+            path.write_text(path.read_text().replace("- revision.lock.yaml\n", ""))
+        return lambda: run(KUBECTL, "kustomize", str(copy)).seconds
+
     def commit(self) -> None:
         """Initialize a Git repository and commit all files."""
         for command in (
