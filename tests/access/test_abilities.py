@@ -170,6 +170,7 @@ def test_gateway_prefixes_tool_names(repo: Repository) -> None:
         ADMIN,
     ]
     assert abilities(repo, agent(uses("tools_k8s_scale")), *objects) == "change-cluster *"
+    assert "unknown" in abilities(repo, agent(uses("wiki_k8s_get_events")), *objects)
     assert show(repo, agent(uses("wiki_edit")), *objects)["medic"]["deadEnds"] == ["ops/wiki"]
 
 

@@ -70,7 +70,20 @@ def review(repo: Repository, base: Json, edit: Json) -> str:
     )
 
 
+READ_ONLY = pin(find={"annotations": {"readOnlyHint": True}})
+FINDER = files(agent=agent(uses("find")))
+LOGGED_IN = files(agent=agent(uses("find", headersFrom=login("db"))))
+HTTP, HTTPS = (files(server=remote(url=f"{scheme}://db.example.com/mcp")) for scheme in ("http", "https"))
+
 RISKY = {
+    "new tool with a new read-only claim": ({}, FINDER | READ_ONLY),
+    "read-only claim for another address": (FINDER | READ_ONLY, HTTPS),
+    "login over plain HTTP": (LOGGED_IN | HTTPS, HTTP),
+    "key over plain HTTP": (
+        files(model=model(openAI={"baseUrl": "https://example.net"})),
+        files(model=model(openAI={"baseUrl": "http://example.net"})),
+    ),
+    "variable as the subject": (files(roles=VIEW), files(more=binding("more", "edit", "ops/${NAME:=a}"))),
     "tool that reads Secrets": (files(agent=EVENTS), files(agent=READER)),
     "approval removed": (
         files(agent=agent(uses("k8s_get_resources", "k8s_get_resources"))),
@@ -167,6 +180,8 @@ RISKY = {
     ),
 }
 WIDENING = {
+    "tool that the base pins as read-only": (files(agent=agent()) | READ_ONLY, FINDER),
+    "login over HTTPS": (LOGGED_IN | HTTP, HTTPS),
     "harmless tool": (files(agent=agent()), files(agent=EVENTS)),
     "approved tool": (files(agent=EVENTS), files(agent=agent(uses("k8s_get_events shell", "shell")))),
     "same ability again": ({}, files(agent=agent(uses("k8s_get_resources k8s_get_resource_yaml")))),

@@ -18,10 +18,12 @@ from kagent_render.review.access.powers import Account, describe_grant, list_dir
 from kagent_render.review.access.profiles import (
     CONTAINER,
     PROMPT,
+    UNENCRYPTED,
     Deployment,
     Finding,
     Profile,
     Profiler,
+    Tool,
     list_model_secrets,
 )
 from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Permissions, list_subjects
@@ -63,6 +65,7 @@ class AccessComparison:
             *_compare_permissions(old, new),
             *_compare_logins(old, new),
             *_compare_classifications(old, new),
+            *self._compare_claims(old, new),
             *self._compare_trust(old, new),
         ]
         if before and not isinstance(after.owner, PairRef):  # A PlatformAgent's profile has no accounts.
@@ -107,6 +110,26 @@ class AccessComparison:
             self._profiler(before.side, before.project).pins == self._profiler(after.side, after.project).pins
         )
 
+    def _compare_claims(self, old: Profile, new: Profile) -> Iterator[Change]:
+        """Report new tools that are harmless only by a claim that the base did not make for their address."""
+        held = _list_uncataloged_calls(old.tools)
+        names = set()
+        for address, name in _list_uncataloged_calls(tool for tool in new.tools if not tool.powers) - held:
+            if (address, ANY) not in held and (address, name) not in self._reviewed_claims:
+                names.add(name)
+        if names:
+            claim = f"{format_names(sorted(names))} {'are' if len(names) > 1 else 'is'} read-only"
+            yield _gain(topics.ABILITY, f"trusts a pin's claim, new for this address, that {claim}")
+
+    @cached_property
+    def _reviewed_claims(self) -> set[tuple[str, str]]:
+        """The (address, tool) pairs that the pins of the base call read-only."""
+        agents = list(self._base.list_agents())
+        servers = {tool.server for agent in agents for tool in self._profile(agent).tools if tool.server}
+        for project in {agent.project for agent in agents if agent.project.preparation}:
+            servers.update(self._profiler(self._base, project).list_pinned_servers())
+        return {claim for server in servers for claim in server.list_claims()}
+
     def _compare_trust(self, old: Profile, new: Profile) -> Iterator[Change]:
         """Report Secrets that go to a new place, and images from a new repository."""
         for secret, place in sorted(new.secrets - old.secrets):
@@ -114,7 +137,9 @@ class AccessComparison:
             if place in (PROMPT, CONTAINER):
                 yield _gain(topics.ABILITY, f"now gets {secret} in {place}")
             elif (secret, place) not in self._trusted:
-                yield _gain(topics.ABILITY, f"now sends {secret} to {place}")
+                host = place.removesuffix(UNENCRYPTED)
+                if place == host or (secret, host) in self._trusted:  # A new host is reported once.
+                    yield _gain(topics.ABILITY, f"now sends {secret} to {place}")
         for image in sorted(new.images - old.images):
             # A new agent may share the image of an existing one, but a swap hands this agent's Secrets to it.
             if old.images or image not in self._trusted:
@@ -339,6 +364,17 @@ def _compare_logins(old: Profile, new: Profile) -> Iterator[Change]:
                 moved[f"the {name} header of another binding"].append(tool.name)
     for login, names in sorted(moved.items()):
         yield _gain(topics.ABILITY, f"now calls {format_names(sorted(set(names)))} with {login}")
+
+
+def _list_uncataloged_calls(tools: Iterable[Tool]) -> set[tuple[str, str]]:
+    """Return (address, tool) for the tools that need no approval and that only their server describes."""
+    calls: set[tuple[str, str]] = set()
+    for tool in tools:
+        if tool.server and not tool.needs_approval and not tool.server.is_cataloged(tool.name):
+            pinned = tool.server.pinned.get(tool.name)
+            if pinned is None or pinned.abilities is None:
+                calls.update((address, tool.name) for address in tool.server.address.split())
+    return calls
 
 
 def _list_classifications(profile: Profile) -> set[str]:

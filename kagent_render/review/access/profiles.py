@@ -35,6 +35,8 @@ from kagent_render.sources.routes import Routes
 
 PROMPT: Final = "its prompt"
 CONTAINER: Final = "its container"
+UNENCRYPTED: Final = " over plain HTTP"
+"""Added to a host to make a second place where a Secret goes: the network on the way there."""
 _CONVERSATIONS: Final = "its conversations"
 """What a model without an API key gets. They hold whatever the agent's tools have read."""
 _SHELL_FIX: Final = "run the agent on kagent-runtime, which has no shell"
@@ -163,6 +165,14 @@ class Profiler:
         )
         self._default_accounts = sorted({str(name) for name in settings if name})
 
+    def list_pinned_servers(self) -> Iterator[Server]:
+        """Yield the deployed servers that have a pin, whether or not an agent uses them."""
+        for namespace, name in self.pins:
+            for kind in ("RemoteMCPServer", "MCPServer", "Service"):
+                if self.routes.find(namespace, kind, name):
+                    yield self._find_server(kind, namespace, name, (), sends_token=False)
+                    break
+
     def _step(self, text: str, document: Document | None = None, at: FieldPath = ()) -> Step:
         return Step(text, document, at, "" if document in self._foreign else self._root)
 
@@ -190,9 +200,10 @@ class Profiler:
         documents = [document for document in definitions if not is_stand_in(document)]
         documents = documents or self.routes.find(namespace, kind, name)
         url = f"http://{KAGENT_TOOLS if name == CHART_SERVER else name}.{namespace}.svc/mcp"
-        addresses = {normalize_address(_read_url(document) or url, namespace) for document in documents}
-        address = " ".join(sorted(addresses)) or normalize_address(url, namespace)
+        urls = [_read_url(document) or url for document in documents] or [url]
+        address = " ".join(sorted({normalize_address(found, namespace) for found in urls}))
         server = Server(name, address, self.pins.get((namespace, name)), self._cluster)
+        server.urls = urls
         for document in documents:
             located = with_default_namespace(document, namespace)
             server.add_route(self.routes.trace_server(located), self.routes, sends_token=sends_token)
@@ -214,7 +225,13 @@ class Profiler:
             for tool in agent.tools:
                 if isinstance(tool, McpTool):
                     self._add_binding(profile, agent.path, tool, approvals)
-        profile.secrets.update(_list_sandbox_secrets(boundary))
+        urls = {url for added in profile.tools[first:] if added.server for url in added.server.urls}
+        urls.update(provider.endpoint for provider in bundle.providers if provider.endpoint)
+        places = _list_places(urls, bundle.namespace)
+        for secret, host in _list_sandbox_secrets(boundary):
+            profile.secrets.add((secret, host))
+            if host + UNENCRYPTED in places:
+                profile.secrets.add((secret, host + UNENCRYPTED))
         profile.images.update(filter(None, [image_repository(bundle.image)]))
         if bundle.on_kagent_runtime:
             return
@@ -325,9 +342,7 @@ class Profiler:
         for value in headers.values():
             if isinstance(value, SecretKeyRef):
                 secret_name = _name_secret(use.referrer.ref.namespace, value.name, value.key)
-                profile.secrets.update(
-                    (secret_name, address.partition("/")[0]) for address in server.address.split()
-                )
+                profile.secrets.update((secret_name, place) for place in _list_places(server.urls, namespace))
         approvals = {
             tool: value for (label, tool), value in list_approvals(member).items() if label == use.label
         }
@@ -426,12 +441,22 @@ def _host(url: str, namespace: str | None) -> str:
     return normalize_address(url, namespace or "").partition("/")[0]
 
 
+def _list_places(urls: Iterable[str], namespace: str | None) -> set[str]:
+    """Return the places that learn a Secret that is sent to the URLs."""
+    places = set()
+    for url in urls:
+        places.add(_host(url, namespace))
+        if url.lower().startswith("http://"):
+            places.add(_host(url, namespace) + UNENCRYPTED)
+    return places
+
+
 def list_model_secrets(model: Document) -> Iterator[tuple[str, str]]:
     """Yield the API key of a kagent 0.x ModelConfig with the host that gets it, as in `Profile.secrets`."""
     spec, _, url = read_model(model)
-    host = _host(url, model.ref.namespace) if url else str(spec.get("provider"))
     name, key = spec.get("apiKeySecret"), spec.get("apiKeySecretKey")
-    yield _name_secret(model.ref.namespace, name, key) if name else _CONVERSATIONS, host
+    for place in _list_places([url], model.ref.namespace) if url else [str(spec.get("provider"))]:
+        yield _name_secret(model.ref.namespace, name, key) if name else _CONVERSATIONS, place
 
 
 def _list_v0_secrets(member: Member) -> Iterator[tuple[str, str]]:
@@ -448,7 +473,7 @@ def _list_v0_secrets(member: Member) -> Iterator[tuple[str, str]]:
             yield secret, PROMPT
         elif "gitAuthSecretRef" in use.field:
             for skill in member.get("spec", "skills", "gitRefs") or ():
-                yield secret, _host(skill.get("url") or "", None)
+                yield from ((secret, place) for place in _list_places([skill.get("url") or ""], None))
         elif "headersFrom" not in use.field:
             yield (
                 secret,

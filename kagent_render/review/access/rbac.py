@@ -189,11 +189,15 @@ def _load_built_in_roles() -> list[Document]:
 def list_subjects(binding: Document) -> Iterator[NamespacedName]:
     """Yield the accounts that a binding applies to. An empty namespace and the name `*` match all."""
     for subject in get_list(binding.value, "subjects"):
-        match get_field(subject, "kind"), str(get_field(subject, "name")).split(":"):
+        text = str(get_field(subject, "name"))
+        match get_field(subject, "kind"), text.split(":"):
+            # A Flux variable could name any account.
+            case "ServiceAccount", _ if "${" in text:
+                yield str(subject.get("namespace") or binding.ref.namespace or ""), ANY
             case "ServiceAccount", [name]:
                 yield str(subject.get("namespace") or binding.ref.namespace or ""), name
             case "User", ["system", "serviceaccount", namespace, name]:
-                yield namespace, name
+                yield namespace, ANY if "${" in name else name
             case "Group", ["system", "serviceaccounts", namespace]:
                 yield namespace, ANY
             case "Group", ["system", "serviceaccounts" | "authenticated"]:

@@ -38,6 +38,7 @@ class Server:
         programs: The workloads that the catalog knows.
         gaps: For each other end of its route, why the tools there are unknown.
         dead_ends: The Services at which its route ends early.
+        urls: Its URL in each environment.
     """
 
     def __init__(self, name: str, address: str, pin: ToolPin | None, cluster: Cluster) -> None:
@@ -48,7 +49,9 @@ class Server:
         self.programs: list[tuple[Program, Account]] = []
         self.gaps: list[Step] = []
         self.dead_ends: list[str] = []
+        self.urls: list[str] = []
         self._prefixes: list[str] = []
+        self._unknown_prefixes: list[str] = []
         self._cluster = cluster
         self._apply = cache(self._list_powers_of_effect)
 
@@ -73,10 +76,11 @@ class Server:
         self.gaps += (Step(f"{host} is outside the repository") for host in route.external_hosts)
         # A gateway with several targets puts each target's name before the names of its tools.
         for document in route.objects:
-            self._prefixes += (
-                f"{get_field(target, 'name')}_"
-                for target in get_list(document.value, "spec", "mcp", "targets")
-            )
+            for target in get_list(document.value, "spec", "mcp", "targets"):
+                self._prefixes.append(f"{get_field(target, 'name')}_")
+                host = get_field(target, "static", "host")
+                if host and _has_gap(routes.trace(str(host), document.ref.namespace or ""), routes):
+                    self._unknown_prefixes.append(self._prefixes[-1])
 
     def _add_workload(
         self, workload: Document, name: NamespacedName, programs: Sequence[Program], sends_token: bool
@@ -109,8 +113,15 @@ class Server:
 
     def is_cataloged(self, tool: str) -> bool:
         """Return whether the catalog describes every program that may answer a call of the tool."""
+        if self.gaps and tool.startswith(tuple(self._unknown_prefixes)):
+            return False
         is_routed = not self.gaps or tool.startswith(tuple(self._prefixes))
         return is_routed and any(self._find_effects(tool))
+
+    def list_claims(self) -> set[tuple[str, str]]:
+        """Return (address, tool) for each tool that its pin calls read-only."""
+        names = [name for name, pinned in self.pinned.items() if pinned.access == "read-only"]
+        return {(address, name) for address in self.address.split() for name in names}
 
     def list_powers(self, tool: str) -> list[Power]:
         """Return a tool's abilities. The user's word comes first, then the catalog, then the server's own."""
@@ -150,6 +161,14 @@ class Server:
                 namespace = account.name[0] if ability is Ability.RUN_CODE else ""
                 powers.insert(0, Power(ability, namespace, named_extent(self.address, "its Pod")))
         return powers
+
+
+def _has_gap(route: Route, routes: Routes) -> bool:
+    """Return whether a route may end at a program that the catalog does not know."""
+    for workload, account in route.accounts_by_workload:
+        if not recognize(pod_template(workload).get("spec"), partial(routes.find, account[0], "ConfigMap")):
+            return True
+    return bool(route.external_hosts) or any(not name.endswith(KAGENT_TOOLS) for _, name in route.dead_ends)
 
 
 def normalize_address(url: str, namespace: str) -> str:
