@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import sys
 import textwrap
 from collections.abc import Iterator
 from typing import Final
@@ -16,6 +17,7 @@ from kagent_render.review.topics import Effect
 from kagent_render.review.wording import FAILURE, Line
 
 _MAX_LINE_CHARS: Final = 5_000
+_NO_WRAP: Final = 10**6
 _WRAP_CHARS: Final = 1_000
 _MAX_PATCH_LINES: Final = 40
 _MAX_ADDED_LINES: Final = 12
@@ -61,7 +63,9 @@ def patch_lines(patch: Patch, max_lines: int) -> list[str]:
 def format_text(review: Review, style: Style, *, verbose: bool = False) -> Iterator[str]:
     """Yield the lines of terminal output. With `verbose`, no diff is shortened."""
     # A log or a pipe gets whole lines, so that they can be searched.
-    width = shutil.get_terminal_size((10**6, 0)).columns
+    width = (
+        shutil.get_terminal_size((_NO_WRAP, 0)).columns if style.colour or sys.stdout.isatty() else _NO_WRAP
+    )
     yield from map(
         style.bad if review.is_alarming else style.good, _wrap(format_verdict(review), "", "", width)
     )

@@ -168,7 +168,8 @@ def test_right_to_left_text_keeps_value_order() -> None:
     )
 
 
-def test_color_does_not_change_text() -> None:
+def test_color_does_not_change_text(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "1000")
     result = hostile_review("a")
     plain = "\n".join(format_text(result, Style()))
     coloured = re.sub(r"\x1b\[[0-9;]*m", "", "\n".join(format_text(result, Style(colour=True))))

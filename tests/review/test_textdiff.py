@@ -6,7 +6,7 @@ import re
 from difflib import SequenceMatcher
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.manifests.packages.package import Package, PackageFile
@@ -48,7 +48,10 @@ def apply_hunks(before: str, hunks: tuple[str, ...]) -> str:
 @given(_TEXTS, _TEXTS)
 def test_applying_diff_produces_new_text(before: str, after: str) -> None:
     hunks = unified_diff(before, after)
-    assert apply_hunks(before, hunks) == after
+    # A text that is added or removed as a whole is shown without its last newline.
+    source, target = (text if before and after else text.removesuffix("\n") for text in (before, after))
+    assume(bool(source) == bool(before))
+    assert apply_hunks(source, hunks) == target
     assert bool(hunks) == (before != after)
 
 
