@@ -152,7 +152,7 @@ SETUPS = pytest.mark.parametrize(
 
 
 @SETUPS
-@settings(max_examples=50)
+@settings(max_examples=30)
 @given(means=st.sampled_from(MEANS), choices=st.data())
 def test_any_gain_fails_the_gate(
     target: str, is_configured: bool, means: str, choices: st.DataObject

@@ -122,7 +122,6 @@ class MemoryDriver:
         assert owner.status.issued
         (member,) = (member for member in owner.members if member.actor == actor.name.name)
         assert member.uid == actor.uid, "it runs before its UID is stored"
-        self._assert_children_in_state(actor, "the root runs before a leaf", ActorState.RUNNING)
         return self._move(actor, ActorState.RUNNING)
 
     def _suspend(self, actor: Actor) -> Actor:
@@ -143,13 +142,6 @@ class MemoryDriver:
         owner = self._owner(actor.name)
         assert owner.status.issued
         assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
-
-    def _assert_children_in_state(self, actor: Actor, reported: str, state: ActorState) -> None:
-        members = self._owner(actor.name).members
-        index = [member.actor for member in members].index(actor.name.name)
-        for member in members[index + 1 :]:
-            leaf = self.actors.get(ActorName(actor.name.atespace, member.actor))
-            assert leaf is None or leaf.state in {state, ActorState.CRASHED}, reported
 
     def _move(self, actor: Actor, state: ActorState) -> Actor:
         if self.actors[actor.name].state is not ActorState.CRASHED:

@@ -153,9 +153,9 @@ def test_each_tool_is_adapted_or_left_out_alone(world: World, tmp_path: Path, ap
     with world.run(tmp_path, api, sub_agents=[]) as actor:
         outcome = actor.ask()
     assert [call.arguments for call in pending_calls(outcome.task.status)] == [{"ids[]": "a", "ids__": 1}]
-    assert [notice.split("`")[1] for notice in outcome.notices] == ["bad_text", "bad_argument"]
+    assert [notice.split("`")[1] for notice in outcome.notices] == ["bad_text"]
     tools = world.last.tools
-    assert list(tools) == ["delete", "large", "old", "ping", "untyped"]
+    assert list(tools) == ["bad_argument", "delete", "large", "old", "ping", "untyped"]
     assert "4711" in str(tools["delete"])
     assert "Never in production." in str(tools["large"])
     assert tools["untyped"][1]["properties"]["level"]["type"] == "integer"
