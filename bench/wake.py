@@ -26,7 +26,7 @@ def wake(directory: Path, size: Size) -> Iterator[Result]:
     """Compare waking the agent from `init` with starting `kagent-runtime` as a command. Needs Linux."""
     run(PROGRAM, "init", str(directory / "project"))
     plan = kagent_render.Project.open(directory / "project").preview()
-    (pair,) = plan.pairs
+    (pair,) = plan.locked
     revision = prepare_revision(AgentName(*pair.split("/")), plan.revision(pair))
     container = read_container(revision.members[0].manifest)
     name = ActorName("bench", "actor")

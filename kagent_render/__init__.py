@@ -12,23 +12,26 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
     from kagent_render.pipeline.disk import write_file
     from kagent_render.pipeline.options import Options
+    from kagent_render.pipeline.results import ProjectReport
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.pipeline.skills import load_skill_directory, load_skills
-    from kagent_render.project import CheckResult, Plan, Project
+    from kagent_render.pipeline.status import AgentResult
+    from kagent_render.project import Plan, Project
     from kagent_render.review.model import Review
 
 
 __version__ = "0.1.0"
 __all__ = [
     "AgentCase",
+    "AgentResult",
     "AgentTests",
-    "CheckResult",
     "Diagnostic",
     "InvalidRevisionError",
     "Options",
     "Plan",
     "Project",
+    "ProjectReport",
     "RenderError",
     "Review",
     "Revision",
@@ -41,13 +44,14 @@ __all__ = [
 
 _MODULES = {
     "AgentCase": "pipeline.agent_tests",
+    "AgentResult": "pipeline.status",
     "AgentTests": "pipeline.agent_tests",
-    "CheckResult": "project",
     "Diagnostic": "common.diagnostics.model",
     "InvalidRevisionError": "pipeline.revision",
     "Options": "pipeline.options",
     "Plan": "project",
     "Project": "project",
+    "ProjectReport": "pipeline.results",
     "RenderError": "common.errors",
     "Review": "review.model",
     "Revision": "pipeline.revision",

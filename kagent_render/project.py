@@ -14,7 +14,7 @@ from kagent_render.manifests.packages.package import Package
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.render import plan_root, write_root
-from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import (
     Root,
     list_nested_roots,
@@ -27,7 +27,6 @@ from kagent_render.pipeline.roots import (
 
 if TYPE_CHECKING:
     from kagent_render.common.fs import MemoryFiles
-    from kagent_render.pipeline.agent_tests import AgentTests
     from kagent_render.pipeline.revision import Revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
@@ -95,14 +94,14 @@ class Project:
         """The absolute path of the project directory."""
         return self._root.directory
 
-    def check(self, options: Options | None = None, *, progress: Progress = no_progress) -> CheckResult:
+    def check(self, options: Options | None = None, *, progress: Progress = no_progress) -> ProjectReport:
         """Compile the manifests and compare the result with the rendered files, without changing them.
 
         Raises:
             RenderError: The repository or the output directory cannot be read.
         """
         with translate_output_errors(self._root):
-            return CheckResult(check_root(self._root, self._run_options(options), progress))
+            return check_root(self._root, self._run_options(options), progress)
 
     def plan(
         self,
@@ -183,64 +182,20 @@ def open_projects(source: RunOptions) -> list[Project]:
     return [Project(root, source) for root in open_roots(source, nested=True)]
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class CheckResult:
-    """The result of `Project.check`.
+class Plan:
+    """Rendered files that have not been written yet. All paths are relative to the project directory.
 
     Attributes:
-        report: The full report that the command line prints. Its structure may change between releases.
+        report: The agents and diagnostics, in the same form that `Project.check` and `write` return.
     """
 
-    report: RootReport
-
-    @property
-    def ok(self) -> bool:
-        """True if the manifests are valid and the rendered files are up to date."""
-        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
-
-    @property
-    def diagnostics(self) -> Sequence[Diagnostic]:
-        """All errors, warnings and notes."""
-        return self.report.diagnostics
-
-    @property
-    def pairs(self) -> Sequence[AgentResult]:
-        """The revision and status conditions of each agent, except for PlatformAgents."""
-        return self.report.pairs
-
-    @property
-    def agents(self) -> Sequence[AgentResult]:
-        """The revision and status conditions of each PlatformAgent."""
-        return self.report.platform_agents
-
-    @property
-    def changed(self) -> Sequence[str]:
-        """The files that rendering would write or delete, relative to the project directory."""
-        return self.report.changed
-
-    @property
-    def tests(self) -> AgentTests:
-        """The project's test cases and their transcripts, read again on each access."""
-        from kagent_render.pipeline.agent_tests import AgentTests
-
-        return AgentTests(self.report)
-
-
-class Plan:
-    """The result of `Project.plan`. All paths are relative to the project directory."""
-
-    def __init__(self, report: RootReport, *, is_preview: bool = False) -> None:
-        self._report, self._is_preview = report, is_preview
+    def __init__(self, report: ProjectReport, *, is_preview: bool = False) -> None:
+        self.report, self._is_preview = report, is_preview
 
     @property
     def writable(self) -> bool:
         """False if errors prevent the files from being written."""
-        return self._report.plan is not None
-
-    @property
-    def report(self) -> RootReport:
-        """The full report that the command line prints. Its structure may change between releases."""
-        return self._report
+        return self.report.plan is not None
 
     @property
     def diagnostics(self) -> Sequence[Diagnostic]:
@@ -250,13 +205,13 @@ class Plan:
     @property
     def files(self) -> dict[str, bytes]:
         """The content of every rendered file, changed or not. Empty if the plan is not writable."""
-        plan, config = self._report.plan, self.report.root.config
+        plan, config = self.report.plan, self.report.root.config
         if plan is None or config is None:
             return {}
         return {f"{config.output}/{path}": content for path, content in plan.files.items()}
 
     @property
-    def pairs(self) -> list[str]:
+    def locked(self) -> list[str]:
         """The `namespace/harness/template` of each agent that has a lock in the plan."""
         return [str(pair.owner) for pair in self.report.pairs if self.writable and pair.revision is not None]
 
@@ -268,15 +223,15 @@ class Plan:
         """
         from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
 
-        plan = self._report.plan
+        plan = self.report.plan
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
     def skills(self, pair: str) -> Mapping[str, MemoryFiles]:
         """Return an agent's skill files and reviewed MCP tool definitions, keyed by content digest."""
         from kagent_render.pipeline.skills import load_skills
 
-        root, run = self._report.root, self._report.run
-        fetched = run.preparation.packages if run else None
+        root, compilation = self.report.root, self.report.compilation
+        fetched = compilation.preparation.packages if compilation else None
         return load_skills(
             self.revision(pair).lock, root.directory, repository=root.repository, fetched=fetched
         )
@@ -286,15 +241,19 @@ class Plan:
         """The project's MCP servers with their pinned tools. This works even if the plan has errors."""
         from kagent_render.pipeline.servers import list_servers
 
-        return list(list_servers(self._report.run.preparation)) if self._report.run else []
+        return list(list_servers(self.report.compilation.preparation)) if self.report.compilation else []
 
     def watched_files(self) -> list[Path]:
         """List the files that can affect the output: project files, kustomize or Helm inputs, and skills."""
-        root, run = self._report.root, self._report.run
+        root, compilation = self.report.root, self.report.compilation
         paths = [*root.files.files(without=(root.config.output,) if root.config else ()).paths]
         paths += root.files.files(".kagent", without=(".kagent/artifacts",)).paths
-        paths += (path for entry in run.preparation.entrypoints for path in entry.inputs) if run else ()
-        packages = run.preparation.packages.values() if run else ()
+        paths += (
+            (path for entry in compilation.preparation.entrypoints for path in entry.inputs)
+            if compilation
+            else ()
+        )
+        packages = compilation.preparation.packages.values() if compilation else ()
         skills = (
             Path(package.location)
             for package in packages
@@ -308,12 +267,12 @@ class Plan:
     @property
     def removed(self) -> Sequence[str]:
         """The obsolete files that `write` will delete."""
-        run = self.report.run
-        if run is None or not self.writable:
+        compilation = self.report.compilation
+        if compilation is None or not self.writable:
             return []
-        return [f"{run.config.output}/{path}" for path in run.drift.comparison.orphaned]
+        return [f"{compilation.config.output}/{path}" for path in compilation.drift.comparison.orphaned]
 
-    def write(self, *, progress: Progress = no_progress) -> RootReport:
+    def write(self, *, progress: Progress = no_progress) -> ProjectReport:
         """Update the output directory in the working tree. Files that are up to date are not touched.
 
         Returns:
@@ -326,4 +285,4 @@ class Plan:
             raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
         if self._is_preview:
             raise RenderError("a preview is read-only and cannot be written", "use `Project.plan` instead")
-        return write_root(self._report, progress)
+        return write_root(self.report, progress)

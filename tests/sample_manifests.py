@@ -6,7 +6,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.decoding import decode_documents
-from kagent_render.manifests.hub import Inventory
+from kagent_render.manifests.inventory import Inventory
 
 ZEROS = "0" * 64
 IMAGE = f"registry.example.com/agent-runtime@sha256:{ZEROS}"

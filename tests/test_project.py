@@ -37,7 +37,7 @@ def test_check_returns_drift_without_printing(root: Path, capfd: pytest.CaptureF
     assert not result.ok
     assert [diagnostic.reason for diagnostic in result.diagnostics if diagnostic.is_error] == ["LockStale"]
     assert LOCK in result.changed
-    assert (len(result.pairs), len(result.agents)) == (3, 0)
+    assert (len(result.agents), len(result.pairs), len(result.platform_agents)) == (3, 3, 0)
     assert capfd.readouterr() == ("", "")
 
 

@@ -81,7 +81,7 @@ class Development:
 
     def _compile(self) -> None:
         self.workspace.compile()
-        if self.workspace.report_errors(self.pair) or self.pair not in self.workspace.plan.pairs:
+        if self.workspace.report_errors(self.pair) or self.pair not in self.workspace.plan.locked:
             raise ConfigError(
                 "the edited agent has errors, so it was not reloaded", "fix the errors and retry"
             )

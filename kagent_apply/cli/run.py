@@ -84,7 +84,7 @@ def command(
     from kagent_apply.cli.terminal import Terminal
     from kagent_apply.preview.session import Conversation, open_session
 
-    pairs = workspace.plan.pairs
+    pairs = workspace.plan.locked
     pair = choose_agent(agent, pairs) if agent else ""
     if resume:
         conversation = Conversation.latest(workspace.path, pair)

@@ -101,7 +101,7 @@ def command(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
     runners = _create_runners(workspace, cases, local)
-    if (config := checked.report.root.config) and config.locks_only:
+    if (config := checked.root.config) and config.locks_only:
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(runner.replaces_model for runner in runners.values()):
         click.echo(
@@ -140,7 +140,7 @@ def _create_runners(
 
     runners = {}
     for pair in dict.fromkeys(case.pair for case in cases):
-        previewed = next((name for name in workspace.plan.pairs if is_previewed_as(pair, name)), None)
+        previewed = next((name for name in workspace.plan.locked if is_previewed_as(pair, name)), None)
         if previewed is None:
             _exit_on(workspace, workspace.plan.diagnostics)
             raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")

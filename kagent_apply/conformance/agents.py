@@ -61,7 +61,7 @@ def render_agents(
             raise ConfigError(f"cannot render the suite's agents: {problem.message}", "report this as a bug")
     digest, files = kagent_render.load_skill_directory(SKILL, root / SKILL)
     agents = {}
-    for pair in plan.pairs:
+    for pair in plan.locked:
         name = AgentName(*pair.split("/"))
         member = next(
             member for member in prepare_revision(name, plan.revision(pair)).members if not member.path

@@ -60,7 +60,7 @@ class Workspace:
 
     def top_level_agents(self) -> list[str]:
         """Return the agents that have their own Agent object, or that no other agent uses as a sub-agent."""
-        locks = {pair: self.plan.revision(pair).lock for pair in self.plan.pairs}
+        locks = {pair: self.plan.revision(pair).lock for pair in self.plan.locked}
         children: set[str] = set()
         for pair, lock in locks.items():
             harness = pair.rpartition("/")[0]
@@ -75,7 +75,7 @@ class Workspace:
         if is_runnable and any(diagnostic.is_error for diagnostic in plan.diagnostics):
             # The preview of a lock-only project omits agents that kagent-runtime cannot run. The others work.
             declared = [str(result.pair) for result in plan.report.pairs]
-            is_runnable = bool(plan.pairs) and choose_agent(agent, declared) in plan.pairs
+            is_runnable = bool(plan.locked) and choose_agent(agent, declared) in plan.locked
         if not is_runnable:
             self.print_diagnostics([diagnostic for diagnostic in plan.diagnostics if diagnostic.is_error])
         return not is_runnable

@@ -99,7 +99,7 @@ def save_case(
             "the chat is empty or the test has no name", "send a message, then type `/save-test NAME`"
         )
     checked = kagent_render.Project.open(project).check()
-    names, tests = checked.report.names, checked.tests
+    names, tests = checked.names, checked.tests
     agent = next(
         (names.format(result.pair) for result in checked.pairs if is_previewed_as(str(result.pair), pair)),
         pair,

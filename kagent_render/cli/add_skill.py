@@ -27,7 +27,7 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
 from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.pipeline.options import Options
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project
 from kagent_render.sources.edits import FileEdit, write_edits
@@ -44,7 +44,7 @@ def command(options: CliOptions, directory: Path, template: str) -> None:
 
     TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
     """
-    report = Project.open(options.path).check(Options(offline=True)).report
+    report = Project.open(options.path).check(Options(offline=True))
     entry = _describe_skill(directory, report.root.repository)
     edit = _append_skill(report.root.directory, _choose_template(report, template), entry)
     with ExitStack() as rollback, show_progress(options) as progress:
@@ -74,8 +74,8 @@ def _describe_skill(directory: Path, repository: Path | None) -> dict[str, Any]:
     return {"name": name, "source": {"git": {"url": url, "commit": own.default_branch()}, "path": path}}
 
 
-def _choose_template(report: RootReport, wanted: str) -> AgentTemplate:
-    templates = list_templates(report.run.preparation.inventory) if report.run else []
+def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
+    templates = list_templates(report.compilation.preparation.inventory) if report.compilation else []
     by_name = {f"{template.namespace}/{template.name}": template for template in templates}
     children = set[str]()
     for parent in templates:

@@ -24,8 +24,7 @@ from kagent_render.common.console import Command, ExitCode
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:
-    from kagent_render.pipeline.results import RootReport
-    from kagent_render.project import CheckResult
+    from kagent_render.pipeline.results import ProjectReport
 
 
 @click.command(cls=Command)
@@ -42,12 +41,12 @@ def command(options: CliOptions) -> None:
 
 def run_check(options: CliOptions) -> ExitCode:
     """Check the projects at the PATH argument, print the results and return the exit code."""
-    reports = [checked.report for checked in check_roots(options)]
+    reports = check_roots(options)
     print_reports(reports, options, partial(format_check_summary, verified=options.refresh))
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
 
-def check_roots(options: CliOptions) -> list[CheckResult]:
+def check_roots(options: CliOptions) -> list[ProjectReport]:
     """Check that the output of each project at the PATH argument is up to date, showing progress."""
     from kagent_render.project import open_projects  # deferred to keep `--help` fast
 
@@ -55,7 +54,7 @@ def check_roots(options: CliOptions) -> list[CheckResult]:
         return [project.check(options, progress=progress) for project in open_projects(options)]
 
 
-def format_check_summary(report: RootReport, *, verified: bool) -> str:
+def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
     """Summarize the check of one project, for example "3 agents current"."""
     if report.root.config is None:
         return "nothing was checked"

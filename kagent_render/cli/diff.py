@@ -21,7 +21,7 @@ from kagent_render.common.console import Command, ExitCode, path_option, use_col
 from kagent_render.common.diagnostics.model import serialize_diagnostic
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
-from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.review.annotations import format_annotations
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
@@ -103,7 +103,7 @@ def _print_json(review: Review) -> None:
 def _print_review(review: Review, options: CliOptions) -> None:
     for group in review.errors:
         click.echo(f"in {printable(str(group.side))}:", err=True)
-        print_diagnostics(RootReport(group.root, (), group.errors, ()), options)
+        print_diagnostics(ProjectReport(group.root, group.errors), options)
     if options.format == "text":
         color = use_color(options.color_mode, sys.stdout)
         click.echo("\n".join(format_text(review, Style(color), verbose=options.verbose)), color=color)

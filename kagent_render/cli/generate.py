@@ -31,7 +31,7 @@ from kagent_render.gitops.argocd import (
 from kagent_render.gitops.generate import GenerateResult, generate_objects
 
 if TYPE_CHECKING:
-    from kagent_render.pipeline.results import RootReport
+    from kagent_render.pipeline.results import ProjectReport
 
 
 FORMATS = ("yaml", "json")
@@ -103,7 +103,7 @@ def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
         print_summary(_format_summary(report, generated), report, options, named=len(generated.reports) > 1)
 
 
-def _format_summary(report: RootReport, generated: GenerateResult) -> str:
+def _format_summary(report: ProjectReport, generated: GenerateResult) -> str:
     if generated.status is not ExitCode.CLEAN:
         return "no objects generated"
     count = sum(item.root is report.root for item in generated.objects)

@@ -26,7 +26,7 @@ from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.migrate.adopt import Survey, check_not_deployed, propose_config, survey_directory
 from kagent_render.pipeline.disk import write_file
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 
 TARGETS = {
     "ateapi/v1": "kagent-apply runs the agents, locally or on Substrate 1.0",
@@ -117,7 +117,7 @@ def _print_survey(survey: Survey) -> None:
         replace(problem, severity=Severity.WARNING) if problem.is_error else problem
         for problem in survey.diagnostics
     ]
-    print_diagnostics(RootReport(survey.root, (), problems, ()), CliOptions(survey.root.directory))
+    print_diagnostics(ProjectReport(survey.root, problems), CliOptions(survey.root.directory))
     names: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
     for ref in (document.ref for document in survey.objects):
         names[ref.kind, ref.api_version].add("/".join(filter(None, (ref.namespace, ref.name))))

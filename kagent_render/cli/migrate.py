@@ -23,7 +23,7 @@ from kagent_render.manifests.credentials import looks_like_credential, redact_cr
 from kagent_render.manifests.external import is_external
 from kagent_render.migrate.losses import is_shell_warning
 from kagent_render.migrate.plan import Migration, plan_migration
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.sources.edits import write_edits
 from kagent_render.sources.git.repository import find_work_tree_root
 
@@ -126,7 +126,7 @@ def _print_findings(migration: Migration, options: CliOptions) -> None:
         for problem in diagnostics:
             is_shared = (problem.is_error and problem.object) or is_shell_warning(problem)
             unique[problem.message, None if is_shared else (problem.source, problem.field)] = problem
-        report = RootReport(root, (), list(unique.values()), ())
+        report = ProjectReport(root, list(unique.values()))
         print_project_heading(report, options, named=len(roots) > 1)
         print_diagnostics(report, options)
 

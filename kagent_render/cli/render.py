@@ -37,7 +37,7 @@ from kagent_render.pipeline.results import exit_code_for
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kagent_render.pipeline.results import RootReport
+    from kagent_render.pipeline.results import ProjectReport
 
 
 _MAX_LISTED_PATHS: Final = 20
@@ -76,7 +76,7 @@ def run_render(
 
 def render_roots(
     options: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
-) -> tuple[list[RootReport], bool]:
+) -> tuple[list[ProjectReport], bool]:
     """Render the projects at the PATH argument, and return `(reports, stopped)`.
 
     `stopped` is true if nothing was written, because a project failed and `keep_going` was not set.
@@ -95,8 +95,10 @@ def render_roots(
     return reports, stopped
 
 
-def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: bool, exit_code: bool) -> None:
-    def show(report: RootReport) -> None:
+def _print_results(
+    reports: list[ProjectReport], options: CliOptions, *, stopped: bool, exit_code: bool
+) -> None:
+    def show(report: ProjectReport) -> None:
         if not _is_untouched(report, stopped=stopped):
             if report.agents and (options.verbose or not options.staged):  # The hook lists only files.
                 if len(reports) > 1:
@@ -117,16 +119,16 @@ def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: b
         _print_staging_hint(report, options)
 
 
-def _is_untouched(report: RootReport, *, stopped: bool) -> bool:
+def _is_untouched(report: ProjectReport, *, stopped: bool) -> bool:
     """Return True if an error prevented the project's output from being written."""
     return stopped or (_has_failed(report) and not report.changed and not report.unstaged)
 
 
-def _has_failed(report: RootReport) -> bool:
+def _has_failed(report: ProjectReport) -> bool:
     return report.aborted or any(subject.revision is None for subject in report.agents)
 
 
-def format_render_summary(report: RootReport, *, stopped: bool) -> str:
+def format_render_summary(report: ProjectReport, *, stopped: bool) -> str:
     """Summarize the rendering of one project, for example "1 agent prepared, wrote 5 files".
 
     `stopped` means that nothing was written, because this or another project failed.
@@ -147,7 +149,7 @@ def _format_changes(count: int, removed: int) -> str:
     return ", ".join(parts) or "nothing to write"
 
 
-def _exit_code(reports: list[RootReport], *, exit_code: bool) -> ExitCode:
+def _exit_code(reports: list[ProjectReport], *, exit_code: bool) -> ExitCode:
     status = exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
     if (
         status is ExitCode.CLEAN
@@ -158,7 +160,7 @@ def _exit_code(reports: list[RootReport], *, exit_code: bool) -> ExitCode:
     return status
 
 
-def _format_staging_summary(report: RootReport) -> str:
+def _format_staging_summary(report: ProjectReport) -> str:
     changed = len(set(report.unstaged or ()) & set(report.changed))
     waiting = len(report.unstaged or ()) - changed
     parts = [f"{plural(changed, 'file')} changed"] if changed else []
@@ -166,7 +168,7 @@ def _format_staging_summary(report: RootReport) -> str:
     return f"{' and '.join(parts)}: git add them"
 
 
-def _print_unstaged(report: RootReport, options: CliOptions) -> None:
+def _print_unstaged(report: ProjectReport, options: CliOptions) -> None:
     """List the output files that need to be staged."""
     paths = report.unstaged or ()
     shown = paths if options.verbose or len(paths) <= _MAX_LISTED_PATHS else paths[:_MAX_LISTED_PATHS]
@@ -185,7 +187,7 @@ def _print_unstaged(report: RootReport, options: CliOptions) -> None:
         click.echo(f"  and {len(paths) - len(shown):,} more; use -v to list them", err=True)
 
 
-def _print_staging_hint(report: RootReport, options: CliOptions) -> None:
+def _print_staging_hint(report: ProjectReport, options: CliOptions) -> None:
     if not report.unstaged or report.root.config is None:
         return
     output = _display_path(report, report.root.config.output)
@@ -196,7 +198,7 @@ def _print_staging_hint(report: RootReport, options: CliOptions) -> None:
     click.echo(f"  {hint}: {step}", err=True, color=options.color)
 
 
-def _git_add_hint(report: RootReport, paths: Sequence[str], output: str) -> str:
+def _git_add_hint(report: ProjectReport, paths: Sequence[str], output: str) -> str:
     """Suggest how to `git add` the rendered `paths` without adding other untracked output files."""
     if not report.has_untracked_output:
         return f"run `git add {shlex.quote(output)}`"
@@ -205,5 +207,5 @@ def _git_add_hint(report: RootReport, paths: Sequence[str], output: str) -> str:
     return f"run `git add {shlex.join(_display_path(report, path) for path in paths)}`"
 
 
-def _display_path(report: RootReport, path: str) -> str:
+def _display_path(report: ProjectReport, path: str) -> str:
     return printable(os.path.relpath(report.root.directory / path))

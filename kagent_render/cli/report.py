@@ -31,7 +31,8 @@ from kagent_render.manifests.config import config_path
 from kagent_render.manifests.credentials import SourceExcerpts
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.results import ProjectReport
+from kagent_render.pipeline.status import AgentResult
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -47,12 +48,12 @@ _MAX_TREES = 12
 
 
 def print_reports(
-    reports: Sequence[RootReport],
+    reports: Sequence[ProjectReport],
     options: CliOptions,
-    format_summary: Callable[[RootReport], str],
+    format_summary: Callable[[ProjectReport], str],
     *,
-    fails: Callable[[RootReport], bool] = lambda report: False,  # noqa: ARG005
-    show: Callable[[RootReport], None] = lambda report: None,  # noqa: ARG005
+    fails: Callable[[ProjectReport], bool] = lambda report: False,  # noqa: ARG005
+    show: Callable[[ProjectReport], None] = lambda report: None,  # noqa: ARG005
 ) -> None:
     """Print the reports in the selected output format.
 
@@ -87,7 +88,7 @@ def print_reports(
         click.echo(escape_workflow_commands(line) if options.format == "github" else line, err=True)
 
 
-def _format_findings(reports: Sequence[RootReport], summaries: Sequence[str], options: CliOptions) -> str:
+def _format_findings(reports: Sequence[ProjectReport], summaries: Sequence[str], options: CliOptions) -> str:
     """Format diagnostics for a CI system. A diagnostic without a file points at `kagent-render.yaml`."""
     from kagent_render.common.diagnostics import ci
     from kagent_render.common.diagnostics.markdown import format_markdown_report
@@ -111,7 +112,7 @@ def _format_findings(reports: Sequence[RootReport], summaries: Sequence[str], op
             return ci.format_sarif(findings, ci.load_explanations(), __version__)
 
 
-def _repository_path(path: str, report: RootReport) -> str:
+def _repository_path(path: str, report: ProjectReport) -> str:
     """Convert a project-relative path to one that is relative to the top of the Git repository.
 
     Outside Git, make it relative to the command's PATH argument, or leave it unchanged if PATH is inside
@@ -125,12 +126,12 @@ def _repository_path(path: str, report: RootReport) -> str:
     return posixpath.normpath(posixpath.join(prefix, path))
 
 
-def print_json(reports: Sequence[RootReport]) -> None:
+def print_json(reports: Sequence[ProjectReport]) -> None:
     """Print the reports of all projects as one JSON object."""
     print_document(subjects_to_json(reports), reports)
 
 
-def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
+def subjects_to_json(reports: Sequence[ProjectReport]) -> dict[str, Any]:
     """Return the part of a command's JSON output that lists agents, PlatformAgents and AgentPlugins."""
     subject: dict[str, Any] = {"pairs": [_agent_to_json(pair) for report in reports for pair in report.pairs]}
     agents = [_agent_to_json(agent) for report in reports for agent in report.platform_agents]
@@ -142,7 +143,7 @@ def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
     return subject
 
 
-def print_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> None:
+def print_document(subject: Mapping[str, Any], reports: Sequence[ProjectReport]) -> None:
     """Print a JSON object with the keys in `subject`, plus all diagnostics and changed files."""
     click.echo(format_json(build_document(subject, reports)))
 
@@ -152,7 +153,7 @@ def format_json(document: Mapping[str, Any]) -> str:
     return json.dumps(document, indent=2, ensure_ascii=False).replace("##[", "##\\u005b")
 
 
-def build_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> dict[str, Any]:
+def build_document(subject: Mapping[str, Any], reports: Sequence[ProjectReport]) -> dict[str, Any]:
     """Build a command's JSON output: the keys in `subject`, plus all diagnostics and changed files."""
     document: dict[str, Any] = {
         **subject,
@@ -183,11 +184,11 @@ def _agent_to_json(agent: AgentResult) -> dict[str, Any]:
     return {**dataclasses.asdict(agent.owner), "revision": agent.revision, "conditions": conditions}
 
 
-def _plugin_statuses(report: RootReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
+def _plugin_statuses(report: ProjectReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
     """Return each AgentPlugin's status with its PlatformAgent, sorted by namespace and name."""
-    if report.run is None:
+    if report.compilation is None:
         return []
-    agents = report.run.preparation.agents
+    agents = report.compilation.preparation.platform_agents
     statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in agents.orphans]
     statuses += [
         (status, outcome.compiled)
@@ -216,7 +217,7 @@ def _plugin_to_json(status: PluginStatus, agent: CompiledAgent | None) -> dict[s
     }
 
 
-def _prefix_source_path(document: dict[str, Any], report: RootReport) -> dict[str, Any]:
+def _prefix_source_path(document: dict[str, Any], report: ProjectReport) -> dict[str, Any]:
     if document["source"] is not None:
         document["source"]["path"] = prefix_path(document["source"]["path"], report.root)
     return document
@@ -232,7 +233,7 @@ def prefix_path(path: str, root: Root) -> str:
     return Path(root.prefix, path).as_posix()
 
 
-def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnostic]:
+def visible_diagnostics(report: ProjectReport, options: CliOptions) -> list[Diagnostic]:
     """Return the errors and warnings, plus the notes if `--verbose` is set."""
     return [
         diagnostic
@@ -241,7 +242,7 @@ def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnos
     ]
 
 
-def print_project_heading(report: RootReport, options: CliOptions, *, named: bool) -> None:
+def print_project_heading(report: ProjectReport, options: CliOptions, *, named: bool) -> None:
     """Print the project's directory as a heading, because the paths in its hints are relative to it.
 
     The project in the current directory gets a heading only if `named` is true.
@@ -252,7 +253,7 @@ def print_project_heading(report: RootReport, options: CliOptions, *, named: boo
         click.echo(Style(options.color).bold(heading), err=True, color=options.color)
 
 
-def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool = True) -> None:
+def print_diagnostics(report: ProjectReport, options: CliOptions, *, excerpts: bool = True) -> None:
     """Print errors, warnings and, with `--verbose`, notes to stderr.
 
     If `excerpts` is set, also quote the manifest line that each one refers to.
@@ -277,7 +278,7 @@ def format_subject_counts(pairs: int, agents: int) -> str:
     return " and ".join(parts) or "no agents"
 
 
-def format_prepared(report: RootReport) -> str:
+def format_prepared(report: ProjectReport) -> str:
     """Count the agents that were rendered, for example as "2 agents prepared"."""
     groups = (report.pairs, report.platform_agents)
     pairs, agents = (sum(agent.revision is not None for agent in group) for group in groups)
@@ -285,7 +286,7 @@ def format_prepared(report: RootReport) -> str:
 
 
 def print_summary(
-    text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool = False
+    text: str, report: ProjectReport, options: CliOptions, *, named: bool, stopped: bool = False
 ) -> None:
     """Print the summary line of a project to stderr.
 
@@ -298,7 +299,7 @@ def print_summary(
 
 
 def format_summary_line(
-    text: str, report: RootReport, options: CliOptions, style: Style, *, named: bool, stopped: bool = False
+    text: str, report: ProjectReport, options: CliOptions, style: Style, *, named: bool, stopped: bool = False
 ) -> str:
     """Format a summary line: a status mark, the text, and the number of errors and warnings."""
     totals = format_counts(report.diagnostics, notes_hidden=not options.verbose)
@@ -308,7 +309,7 @@ def format_summary_line(
     return f"{mark} {prefix}{text}{f' ({totals})' if totals else ''}"
 
 
-def print_agents(report: RootReport, options: CliOptions) -> None:
+def print_agents(report: ProjectReport, options: CliOptions) -> None:
     """Print each rendered agent with its sub-agents or plugins to stderr."""
     prepared = [agent for agent in report.agents if agent.revision is not None]
     if len(prepared) > _MAX_TREES and not options.verbose:
@@ -321,7 +322,7 @@ def print_agents(report: RootReport, options: CliOptions) -> None:
             click.echo("\n".join((heading, *_plugin_lines(compiled, style))), err=True, color=options.color)
 
 
-def print_removals(report: RootReport, options: CliOptions) -> None:
+def print_removals(report: ProjectReport, options: CliOptions) -> None:
     """Print the name of every removed agent and PlatformAgent to stderr."""
     names, label = report.names, Style(options.color).bad("removed")
     for owner in report.removed_agents:

@@ -24,7 +24,7 @@ from kagent_render.compiler.prepare import Preparation
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_repository_files, open_roots
 from kagent_render.review.model import Unreviewed
 from kagent_render.sources.inventory import Inventory
@@ -59,7 +59,7 @@ class Selection:
         )
 
     @property
-    def report(self) -> RootReport:
+    def report(self) -> ProjectReport:
         """The errors of the project and the selected agents, plus warnings about uncompiled agents."""
         diagnostics = [item for item in self.preparation.all_diagnostics if item.pair is None]
         for outcome in self.preparation.outcomes:
@@ -68,7 +68,7 @@ class Selection:
         errors = deduplicate(
             [item for item in diagnostics if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
         )
-        return RootReport(self.root, (), [*self.root.diagnostics, *errors], ())
+        return ProjectReport(self.root, [*self.root.diagnostics, *errors])
 
 
 def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selection]:
@@ -132,7 +132,7 @@ def _open(options: CliOptions) -> list[Selection]:
 
 def _compile(root: Root, options: CliOptions) -> Preparation:
     if root.config is None:
-        report = RootReport(root, (), root.diagnostics, (), aborted=True)
+        report = ProjectReport(root, root.diagnostics, aborted=True)
         if options.format == "json":
             print_json([report])
         else:
@@ -147,7 +147,7 @@ def _name_agents(root: Root, preparation: Preparation) -> dict[Owner, str]:
     if root.inferred:  # The agents that these call are shown with their own environment.
         own = {(ref.namespace or "", ref.name or "") for ref in root.inferred.agents}
         pairs = [pair for pair in pairs if (pair.namespace, pair.template) in own]
-    owners: list[Owner] = [*pairs, *(outcome.ref for outcome in preparation.agents.outcomes)]
+    owners: list[Owner] = [*pairs, *(outcome.ref for outcome in preparation.platform_agents.outcomes)]
     names = AgentNames(pairs)
     return {owner: names.format(owner) for owner in owners}
 

@@ -26,7 +26,7 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
 from kagent_render.compiler.output.layout import Owner
-from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
@@ -144,7 +144,7 @@ def _describe(project: Selection) -> Iterator[tuple[Owner, _Json]]:
             labels = _read_labels(documents.get(("Agent", *name)) or documents.get(("AgentTemplate", *name)))
         summary = {"kind": "Agent", "name": pair.template, "harness": pair.harness, "labels": labels}
         yield pair, {**summary, "valid": outcome.compiled is not None, **details}
-    for platform in preparation.agents.outcomes:
+    for platform in preparation.platform_agents.outcomes:
         ref = platform.ref
         if ref in project.agents:
             details = describe_platform_agent(platform.compiled) if platform.compiled else {}

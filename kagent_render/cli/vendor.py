@@ -24,7 +24,7 @@ from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import format_size, plural
 from kagent_render.manifests.source_identity import abbreviate_hashes, format_source, source_identity
-from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.pipeline.vendor import (
     ArtifactState,
@@ -74,7 +74,7 @@ def _print_results(results: Sequence[VendoredRoot], options: CliOptions, *, chec
     reports = []
     for result in results:
         changed = result.changed if result.written or checked else ()
-        reports.append(RootReport(result.root, (), result.diagnostics, changed))
+        reports.append(ProjectReport(result.root, result.diagnostics, (), changed))
     if options.format == "json":
         artifacts = [_to_json(artifact, result) for result in results for artifact in result.artifacts]
         print_document({"artifacts": artifacts}, reports)

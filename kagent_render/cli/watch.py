@@ -31,7 +31,7 @@ from kagent_render.common.diagnostics.text import Style, format_counts, printabl
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 
 _QUIET_MS = 150
 """How long the files must stay unchanged before a run starts."""
@@ -170,7 +170,7 @@ class _WatchSession:
 
     def _run(self, changed: frozenset[str]) -> None:
         if self._options.locked:
-            reports, stopped = [checked.report for checked in check_roots(self._options)], False
+            reports, stopped = check_roots(self._options), False
             texts = [format_check_summary(report, verified=False) for report in reports]
         else:
             reports, stopped = render_roots(self._options, keep_going=self._keep_going)
@@ -190,7 +190,7 @@ class _WatchSession:
         if unchanged and unchanged == len(reports):
             self._print_status(f"all {unchanged} projects are unchanged", changed, failed=False)
 
-    def _print_new(self, report: RootReport) -> None:
+    def _print_new(self, report: ProjectReport) -> None:
         """Print all errors, but only the warnings and notes that are new since the last render or check."""
         reported = self._reported.get(report.root.directory, frozenset())
         shown = [
@@ -201,11 +201,11 @@ class _WatchSession:
         print_diagnostics(dataclasses.replace(report, diagnostics=shown), self._options)
         self._reported[report.root.directory] = frozenset(report.diagnostics)
 
-    def _format_totals(self, report: RootReport) -> str:
+    def _format_totals(self, report: ProjectReport) -> str:
         totals = format_counts(report.diagnostics, notes_hidden=not self._options.verbose)
         return f" ({totals})" if totals else ""
 
-    def _update_roots(self, reports: Sequence[RootReport]) -> None:
+    def _update_roots(self, reports: Sequence[ProjectReport]) -> None:
         if not self._options.locked:
             projects = (report.root for report in reports)
             self._outputs = [
@@ -218,7 +218,7 @@ class _WatchSession:
         self._build_inputs = {
             Path(os.path.normpath(report.root.directory / path))
             for report in reports
-            for entry in (report.run.preparation.entrypoints if report.run else ())
+            for entry in (report.compilation.preparation.entrypoints if report.compilation else ())
             for path in entry.inputs
         }
         self._build_directories = {path.parent for path in self._build_inputs}

@@ -11,7 +11,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.hub import AgentBinding, Inventory, ManifestObject
+from kagent_render.manifests.hub import AgentBinding, ManifestObject
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
 _TEMPLATE_ACTION: Final = re.compile(

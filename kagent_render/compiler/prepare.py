@@ -59,8 +59,9 @@ from kagent_render.compiler.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
-from kagent_render.compiler.v0.agents import FindService, V0Agent
+from kagent_render.compiler.v0.agents import FindService
 from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
+from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
@@ -71,14 +72,8 @@ from kagent_render.manifests.decoding import (
     decode_for_controller,
 )
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
-from kagent_render.manifests.hub import (
-    AgentTemplate,
-    ArtifactSource,
-    Harness,
-    Inventory,
-    SecretKeyRef,
-    Variant,
-)
+from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, SecretKeyRef, Variant
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.toolpins import NO_PINS, ToolPins
 from kagent_render.manifests.v0 import FIRST_VERSION
@@ -114,7 +109,8 @@ class PairOutcome:
 class Preparation:
     """The compiled agents and PlatformAgents of a project.
 
-    Diagnostics about PlatformAgents and their plugins are in `agents`. All others are in `diagnostics`.
+    Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
+    `diagnostics`.
     """
 
     documents: tuple[Document, ...]
@@ -123,7 +119,7 @@ class Preparation:
     pairs: tuple[PairOutcome, ...]
     diagnostics: tuple[Diagnostic, ...]
     records: RecordSet
-    agents: PlatformAgents
+    platform_agents: PlatformAgents
     entrypoints: tuple[EntryPoint, ...] = ()
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
@@ -141,12 +137,14 @@ class Preparation:
     @property
     def failed(self) -> bool:
         """True if an error prevents writing the project without `--keep-going`."""
-        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.agents.errors))
+        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.platform_agents.errors))
 
     @property
     def all_diagnostics(self) -> list[Diagnostic]:
         """The diagnostics of documents, agents, PlatformAgents and plugins."""
-        return deduplicate([*self.diagnostics, *self.agents.errors, *self.agents.diagnostics])
+        return deduplicate(
+            [*self.diagnostics, *self.platform_agents.errors, *self.platform_agents.diagnostics]
+        )
 
 
 def prepare(
@@ -221,7 +219,7 @@ def prepare(
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
     diagnostics = escalate_warnings(diagnostics, strict=strict)
-    agents, diagnostics = _prepare_agents(
+    platform_agents, diagnostics = _prepare_platform_agents(
         documents, inventory, config, resolve, diagnostics, strict=strict, incomplete=incomplete
     )
     templates = collect_templates(graphs)
@@ -243,7 +241,7 @@ def prepare(
         pairs,
         tuple(combined),
         records,
-        agents,
+        platform_agents,
         v0_agents=v0_agents,
         packages=packages,
     )
@@ -257,7 +255,7 @@ def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
     )
 
 
-def _prepare_agents(
+def _prepare_platform_agents(
     documents: Sequence[Document],
     inventory: Inventory,
     config: RenderConfig,

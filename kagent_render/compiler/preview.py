@@ -12,7 +12,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.providers import provider_block
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import AgentTemplate, Inventory, ManifestObject, Variant
+from kagent_render.manifests.hub import AgentTemplate, ManifestObject, Variant
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
 
 _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"

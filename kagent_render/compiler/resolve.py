@@ -26,13 +26,13 @@ from kagent_render.manifests.hub import (
     ConfigMapKeyRef,
     EgressPolicy,
     Harness,
-    Inventory,
     ManifestObject,
     McpBinding,
     McpServer,
     ModelConfig,
     Secret,
 )
+from kagent_render.manifests.inventory import Inventory
 
 
 @value_class

@@ -20,7 +20,8 @@ from kagent_render.manifests.config import (
     TARGETS,
     RenderConfig,
 )
-from kagent_render.manifests.hub import Harness, Inventory
+from kagent_render.manifests.hub import Harness
+from kagent_render.manifests.inventory import Inventory
 
 
 def build_policy(config: RenderConfig) -> Policy:

@@ -15,7 +15,8 @@ from typing import Any, TypeVar
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.stand_ins import find_references
-from kagent_render.manifests.hub import Inventory, ManifestObject, McpServer, ModelConfig
+from kagent_render.manifests.hub import ManifestObject, McpServer, ModelConfig
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import get_field
 
 Object = TypeVar("Object", bound=ManifestObject)

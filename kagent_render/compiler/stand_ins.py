@@ -25,13 +25,13 @@ from kagent_render.manifests.hub import (
     ConfigMapKeyRef,
     EgressPolicy,
     Harness,
-    Inventory,
     ManifestObject,
     McpProtocol,
     McpServer,
     ModelConfig,
     Variant,
 )
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import walk_strings
 
 _KINDS: Final = {

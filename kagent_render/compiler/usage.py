@@ -23,7 +23,8 @@ from kagent_render.compiler.tree.attachment import (
 )
 from kagent_render.compiler.v0.agents import compile_agents
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
-from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, Inventory, LabelSelector
+from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, LabelSelector
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import PRIMARY_KINDS
 from kagent_render.manifests.packages.errors import ArtifactError
 

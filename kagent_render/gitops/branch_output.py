@@ -30,11 +30,11 @@ from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
+from kagent_render.pipeline.check import compile_root, plan_and_compare
 from kagent_render.pipeline.guards import empty_output_error, find_removed_owners, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_write
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import GitOutputReader, Root
 from kagent_render.pipeline.sync import Comparison, compare_output
 from kagent_render.sources.git.writer import ExecutableContent
@@ -71,7 +71,7 @@ class BranchUpdate:
         blocked: Errors prevent the commit.
     """
 
-    reports: Sequence[RootReport]
+    reports: Sequence[ProjectReport]
     changes: Mapping[str, bytes | None]
     subjects: Sequence[str]
     blocked: bool
@@ -103,19 +103,26 @@ def plan_branch_update(
     reports = [_plan_project(branch, root, options, progress, keep_going) for root in source.roots]
     if any(report.aborted for report in reports):
         return BranchUpdate(reports, {}, (), blocked=True)
-    runs = {
-        output_path(report.root.repo_path, report.run.config.output): report.run
+    compilations = {
+        output_path(report.root.repo_path, report.compilation.config.output): report.compilation
         for report in reports
-        if report.run
+        if report.compilation
     }
     if not allow_empty:
-        _check_not_emptied(runs, abandoned)
+        _check_not_emptied(compilations, abandoned)
     changes: dict[str, bytes | None] = {}
     for directory, comparison in abandoned.items():
         changes |= {f"{directory}/{path}": None for path in comparison.orphaned}
-    for directory, run in runs.items():
-        changes |= {f"{directory}/{path}": run.plan.files.get(path) for path in run.drift.comparison.stale}
-    inputs = {run.root.repo_path: run.root.files for run in runs.values() if run.plan.files}
+    for directory, compilation in compilations.items():
+        changes |= {
+            f"{directory}/{path}": compilation.plan.files.get(path)
+            for path in compilation.drift.comparison.stale
+        }
+    inputs = {
+        compilation.root.repo_path: compilation.root.files
+        for compilation in compilations.values()
+        if compilation.plan.files
+    }
     for project in {*managed, *inputs}:
         changes.update(_copy_server_inputs(branch, project, inputs.get(project)))
     _check_not_blocked(branch, changes)
@@ -163,10 +170,10 @@ def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[
 
 def _plan_project(
     branch: Reader, root: Root, options: RunOptions, progress: Progress, keep_going: bool
-) -> RootReport:
+) -> ProjectReport:
     config = root.config
     if config is None:
-        return RootReport(root, (), root.diagnostics, (), aborted=True)
+        return ProjectReport(root, root.diagnostics, aborted=True)
     # The locks on the branch pin the digests of artifacts and plugin images.
     root = dataclasses.replace(root, output_files=Subdirectory(branch, root.repo_path))
     preparation, agents = compile_root(root, config, options, progress)
@@ -181,21 +188,23 @@ def _plan_project(
     return report
 
 
-def _check_not_emptied(runs: Mapping[str, RootRun], abandoned: Mapping[str, Comparison]) -> None:
+def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mapping[str, Comparison]) -> None:
     """Raise an error if an output directory would lose all its agents, unless they move to another one."""
-    for directory, run in runs.items():
-        if removes_everything(run.plan, run.drift.comparison):
+    for directory, compilation in compilations.items():
+        if removes_everything(compilation.plan, compilation.drift.comparison):
             raise empty_output_error(directory, "commit")
-    added = {path for run in runs.values() for path in run.drift.comparison.missing}
+    added = {path for compilation in compilations.values() for path in compilation.drift.comparison.missing}
     for directory, comparison in abandoned.items():
         locks = [lock_path(owner) for owner in find_removed_owners(comparison)]
         if locks and added.isdisjoint(locks):
             raise empty_output_error(directory, "commit")
 
 
-def _describe_changes(report: RootReport) -> Iterator[str]:
-    assert report.run is not None
-    changed = {info.owner for path in report.run.drift.comparison.stale if (info := classify_path(path))}
+def _describe_changes(report: ProjectReport) -> Iterator[str]:
+    assert report.compilation is not None
+    changed = {
+        info.owner for path in report.compilation.drift.comparison.stale if (info := classify_path(path))
+    }
     for agent in report.agents:
         if agent.owner in changed:
             yield f"{agent.owner} {abbreviate_hashes(agent.revision or '')}"

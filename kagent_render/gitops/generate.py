@@ -20,9 +20,9 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK, object_name
-from kagent_render.pipeline.check import RootRun, check_root
+from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
-from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.results import Compilation, ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
 _SEPARATOR: Final = b"---\n"
@@ -54,7 +54,7 @@ class GenerateResult:
     There are no objects if verification failed.
     """
 
-    reports: Sequence[RootReport]
+    reports: Sequence[ProjectReport]
     objects: Sequence[CommittedObject]
     status: ExitCode
 
@@ -85,7 +85,7 @@ class GenerateResult:
 
 def generate_objects(options: RunOptions) -> GenerateResult:
     """Verify the output of the projects at `options.path`, and return the objects to deploy."""
-    reports: list[RootReport] = []
+    reports: list[ProjectReport] = []
     objects: list[CommittedObject] = []
     for root in open_roots(options):
         if options.revision is None and not options.staged:
@@ -94,7 +94,7 @@ def generate_objects(options: RunOptions) -> GenerateResult:
         with translate_output_errors(root):
             report = check_root(root, options, no_progress, deploying=True)
         reports.append(report)
-        objects += _committed_objects(report.run) if report.run is not None else ()
+        objects += _committed_objects(report.compilation) if report.compilation is not None else ()
     objects.sort(key=lambda entry: entry.identity)
     duplicates = list(_find_duplicates(objects))
     if duplicates:
@@ -103,17 +103,17 @@ def generate_objects(options: RunOptions) -> GenerateResult:
     return GenerateResult(reports, objects if status is ExitCode.CLEAN else (), status)
 
 
-def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
-    template_kind = ateapi_v1.KIND if run.config.target == ateapi_v1.TARGET else "ActorTemplate"
-    for agent in () if run.config.locks_only else run.agents:
+def _committed_objects(compilation: Compilation) -> Iterator[CommittedObject]:
+    template_kind = ateapi_v1.KIND if compilation.config.target == ateapi_v1.TARGET else "ActorTemplate"
+    for agent in () if compilation.config.locks_only else compilation.agents:
         pair = agent.owner
         if not isinstance(pair, PairRef) or agent.revision is None:
             continue
         for file in agent.files.keys() - {KUSTOMIZATION}:
             name = object_name(pair) if file == LOCK else PurePosixPath(file).stem
             kind = "PreparedRevision" if file == LOCK else template_kind
-            path = f"{run.config.output}/{pair}/{file}"
-            yield CommittedObject(run.root, path, pair.namespace, name, kind, agent.files[file])
+            path = f"{compilation.config.output}/{pair}/{file}"
+            yield CommittedObject(compilation.root, path, pair.namespace, name, kind, agent.files[file])
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:

@@ -17,8 +17,8 @@ from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.providers import Provider
 from kagent_render.compiler.resolve import ResolvedTemplate
 from kagent_render.compiler.settings import effective_image, needs_pause_image
-from kagent_render.compiler.v0.agents import Member, V0Agent
 from kagent_render.compiler.v0.lock import pin_skills
+from kagent_render.compiler.v0.model import Member, V0Agent
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import (
     Agent,
@@ -28,7 +28,6 @@ from kagent_render.manifests.hub import (
     ConfigMapKeyRef,
     GitSource,
     Harness,
-    Inventory,
     Isolation,
     McpBinding,
     ModelConfig,
@@ -36,9 +35,10 @@ from kagent_render.manifests.hub import (
     Origin,
     SecretKeyRef,
 )
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import get_list
 from kagent_render.manifests.source_identity import parse_safe_identity
-from kagent_render.pipeline.results import derive_conditions
+from kagent_render.pipeline.status import derive_conditions
 
 ALL_TOOLS = "all tools"
 """Shown in place of tool names for a binding that selects every tool of an MCP server."""
@@ -224,7 +224,7 @@ def build_overview(preparation: Preparation, config: RenderConfig, names: Mappin
         ),
         tuple(
             _platform_view(outcome, preparation)
-            for outcome in preparation.agents.outcomes
+            for outcome in preparation.platform_agents.outcomes
             if outcome.ref in names
         ),
         config.document.path,

@@ -26,13 +26,13 @@ from kagent_render.manifests.hub import (
     ConfigMap,
     EgressPolicy,
     Harness,
-    Inventory,
     McpServer,
     ModelConfig,
     PlatformAgent,
     Resource,
     Secret,
 )
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import is_foreign_agent, suggest_kind, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value

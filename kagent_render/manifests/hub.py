@@ -9,14 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
+from kagent_render.common.diagnostics.model import FieldPath, ObjectRef
 from kagent_render.common.formats.document import Document, mark_sensitive, translate_fields
 from kagent_render.common.values import value_class
-
-if TYPE_CHECKING:
-    from kagent_render.manifests.toolpins import ToolPin
 
 KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
 """The API version of kagent 1.0."""
@@ -555,34 +552,3 @@ Resource = (
     | AgentPlugin
     | PlatformAgent
 )
-
-
-@value_class
-class Inventory:
-    """All validated objects of a project, for resolving references between them.
-
-    Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
-    by `(kind, namespace, name)`.
-
-    Attributes:
-        mcp_servers: RemoteMCPServers and MCPServers.
-        broken: Objects that exist but are invalid. An agent that refers to such an object fails without a
-            misleading "not found" error.
-        deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
-        tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
-            file is invalid.
-    """
-
-    harnesses: Mapping[tuple[str, str], Harness]
-    templates: Mapping[tuple[str, str], AgentTemplate]
-    model_configs: Mapping[tuple[str, str], ModelConfig]
-    mcp_servers: Mapping[tuple[str, str, str], McpServer]
-    config_maps: Mapping[tuple[str, str], ConfigMap]
-    secrets: Mapping[tuple[str, str], Secret]
-    broken: frozenset[tuple[str, str, str]] = frozenset()
-    deferred_errors: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
-    agent_plugins: Mapping[tuple[str, str], AgentPlugin] = field(default_factory=dict)
-    platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)
-    agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
-    egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
-    tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)

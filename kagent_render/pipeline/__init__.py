@@ -5,5 +5,6 @@
 3. `plan` builds the files of each agent, as an `AgentResult`.
 4. `drift` compares them with the existing output.
 
-`check` runs these steps and is the best place to start reading. `render` also writes the result.
+`check` runs these steps and is the best place to start reading. `render` also writes the files.
+Both return a `ProjectReport`.
 """

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
 
 from pydantic import ValidationError
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import (
+    AgentNames,
+    Diagnostic,
+    FieldPath,
+    PairRef,
+    Severity,
+    SourcePosition,
+)
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest
 from kagent_render.common.formats.document import Document, as_mapping
@@ -29,7 +36,8 @@ from kagent_render.manifests.credentials import check_no_keys
 from kagent_render.manifests.packages.package import tree_digest
 from kagent_render.manifests.paths import TEST_DIRECTORY
 from kagent_render.pipeline.disk import write_file
-from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.working_copy import WorkingCopy
 
 _RERUN: Final = "run `kagent-apply test`, and commit the transcripts"
@@ -89,12 +97,14 @@ class AgentTests:
         orphans: The transcripts that belong to no case. Empty if there are errors.
     """
 
-    def __init__(self, report: RootReport) -> None:
+    def __init__(self, root: Root, agents: Sequence[AgentResult]) -> None:
         self.cases: dict[str, AgentCase] = {}
         self.errors: list[Diagnostic] = []
-        self._working_copy = WorkingCopy(report.root)
+        self._working_copy = WorkingCopy(root)
         self._leaks: list[Diagnostic] = []
-        self._report, self._files, self._names = report, report.root.files, report.names
+        self._root, self._files = root, root.files
+        self._agents = [agent for agent in agents if isinstance(agent.owner, PairRef)]
+        self._names = AgentNames(agent.pair for agent in self._agents)
         listing = self._files.files(TEST_DIRECTORY)
         for path in (
             *(error.path for error in listing.unreadable),
@@ -133,7 +143,7 @@ class AgentTests:
         Raises:
             RenderError: The file cannot be written.
         """
-        project = self._report.root.directory
+        project = self._root.directory
         write_file(project / path, None if text is None else text.encode(errors="replace"), project=project)
 
     def _reject(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
@@ -205,15 +215,14 @@ class AgentTests:
             )
 
     def _find_agent(self, document: Document, name: str) -> AgentResult | None:
-        agents = self._report.pairs
         found = [
             agent
-            for agent in agents
+            for agent in self._agents
             if name in (str(agent.pair), f"{agent.pair.namespace}/{agent.pair.template}")
         ]
         if len(found) == 1:
             return found[0]
-        near = suggest(name, [self._names.format(agent.pair) for agent in agents])
+        near = suggest(name, [self._names.format(agent.pair) for agent in self._agents])
         message, hint = (
             f"there is no agent `{name}`",
             f"did you mean `{near}`?" if near else "write `NAMESPACE/NAME`",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kagent_render.common.diagnostics.model import (
@@ -16,7 +15,6 @@ from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.agentplugin.model import ResolvedImages
 from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.compiler.output.layout import Owner
-from kagent_render.compiler.output.plan import OutputPlan
 from kagent_render.compiler.prepare import Preparation, prepare
 from kagent_render.compiler.records import read_records
 from kagent_render.compiler.settings import build_policy
@@ -35,75 +33,48 @@ from kagent_render.pipeline.guards import (
 )
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import plan_directory, render_agents
-from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import Root, open_output
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.sources.discovery import Services
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
 
 
-@dataclass(frozen=True, slots=True)
-class RootRun:
-    """A compiled project, its expected output files, and how the existing output differs from them.
-
-    With `--staged`, `staged` lists the output files in the Git index. No other file may be deleted from disk.
-    """
-
-    root: Root
-    config: RenderConfig
-    preparation: Preparation
-    agents: Sequence[AgentResult]
-    plan: OutputPlan
-    drift: Drift
-    staged: frozenset[str] | None = None
-
-    @property
-    def failed(self) -> bool:
-        """True if an error prevents writing the project without `--keep-going`."""
-        return self.preparation.failed or any(agent.revision is None for agent in self.agents)
-
-    @property
-    def diagnostics(self) -> list[Diagnostic]:
-        """The diagnostics from compiling and building the output, without those about outdated files."""
-        of_agents = (diagnostic for agent in self.agents for diagnostic in agent.diagnostics)
-        return deduplicate([*self.preparation.all_diagnostics, *of_agents])
-
-    def compare_with(self, output: OutputReader, options: RunOptions) -> RootRun:
-        """Return a copy that compares the same expected files with another output directory."""
-        drift = Drift(self.agents, self.plan, output, self.preparation, self.config, options)
-        return dataclasses.replace(self, drift=drift)
-
-
-def check_root(root: Root, options: RunOptions, progress: Progress, *, deploying: bool = False) -> RootReport:
+def check_root(
+    root: Root, options: RunOptions, progress: Progress, *, deploying: bool = False
+) -> ProjectReport:
     """Compile a project, and report how its rendered files differ from what `render` would write.
 
     Set `deploying` if the output is about to be applied to a cluster.
     """
     config = root.config
     if config is None:
-        return RootReport(root, (), root.diagnostics, ())
+        return ProjectReport(root, root.diagnostics)
     preparation, agents = compile_root(root, config, options, progress)
     progress("Comparing with the output")
     with open_output(root, config.output) as output:
-        run = plan_and_compare(root, options, preparation, agents, output)
+        compilation = plan_and_compare(root, options, preparation, agents, output)
     # The local backend pulls no images, so a placeholder matters only in the checks before a deployment.
     needs_images = deploying or options.strict or options.refresh
     placeholders = find_placeholder_images(config, preparation) if needs_images else ()
     diagnostics = [
         *root.diagnostics,
         *escalate_warnings(placeholders, strict=options.strict),
-        *run.diagnostics,
-        *run.drift.findings,
+        *compilation.diagnostics,
+        *compilation.drift.findings,
         *check_store_index(root, preparation),
     ]
     if has_tests(root):
         from kagent_render.pipeline.agent_tests import AgentTests
 
-        warnings = AgentTests(RootReport(root, agents, (), ())).warnings()
+        warnings = AgentTests(root, agents).warnings()
         diagnostics += escalate_warnings(warnings, strict=options.strict)
-    checked = [agent.with_diagnostics(run.drift.by_owner.get(agent.owner, ())) for agent in agents]
-    return RootReport(root, checked, deduplicate(diagnostics), run.drift.changed_paths, run)
+    checked = [agent.with_diagnostics(compilation.drift.by_owner.get(agent.owner, ())) for agent in agents]
+    return ProjectReport(
+        root, deduplicate(diagnostics), checked, compilation.drift.changed_paths, compilation
+    )
 
 
 def has_tests(root: Root) -> bool:
@@ -172,7 +143,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         )
     declared: list[Owner] = [
         *(outcome.pair for outcome in preparation.outcomes),
-        *(outcome.ref for outcome in preparation.agents.outcomes),
+        *(outcome.ref for outcome in preparation.platform_agents.outcomes),
     ]
     unread = escalate_unread_sources(
         root, config, dataclasses.replace(sources, diagnostics=tuple(unread)), declared
@@ -203,10 +174,18 @@ def plan_and_compare(
     preparation: Preparation,
     agents: Sequence[AgentResult],
     output: OutputReader,
-) -> RootRun:
+) -> Compilation:
     """Work out which files a project's output directory should contain, and compare them with `output`."""
     config = root.config
     assert config is not None
     plan = plan_directory(agents, preparation, config, output)
     drift = Drift(agents, plan, output, preparation, config, options)
-    return RootRun(root, config, preparation, agents, plan, drift)
+    return Compilation(root, config, preparation, agents, plan, drift)
+
+
+def compare_again(compilation: Compilation, output: OutputReader, options: RunOptions) -> Compilation:
+    """Compare the same expected files with another output directory."""
+    drift = Drift(
+        compilation.agents, compilation.plan, output, compilation.preparation, compilation.config, options
+    )
+    return dataclasses.replace(compilation, drift=drift)

@@ -27,7 +27,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.source_identity import source_identity
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.pipeline.results import AgentResult
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.sync import compare_output, report_unmanaged
 
 if TYPE_CHECKING:

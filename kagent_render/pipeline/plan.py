@@ -17,13 +17,13 @@ from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.compiler.prepare import PairOutcome, Preparation
-from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
 from kagent_render.manifests.objects import walk_fields, walk_strings
 from kagent_render.manifests.paths import LOCK, NAME_PATTERN, object_name
 from kagent_render.pipeline.cache import RenderCache, decode_pair, encode_pair, root_cache_key
-from kagent_render.pipeline.results import AgentResult
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.sync import keep_kustomization
 
 if TYPE_CHECKING:
@@ -43,7 +43,10 @@ def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderC
             for outcome in preparation.pairs
         ),
         *(_render_v0_agent(agent, preparation) for agent in preparation.v0_agents),
-        *(_render_platform_agent(outcome, preparation, config) for outcome in preparation.agents.outcomes),
+        *(
+            _render_platform_agent(outcome, preparation, config)
+            for outcome in preparation.platform_agents.outcomes
+        ),
     ]
 
 

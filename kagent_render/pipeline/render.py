@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Sequence
 
 from kagent_render.common.diagnostics.model import Severity, deduplicate, escalate_warnings
-from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
+from kagent_render.pipeline.check import compare_again, compile_root, plan_and_compare
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     check_store_index,
@@ -16,57 +16,63 @@ from kagent_render.pipeline.guards import (
     removes_everything,
 )
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.results import AgentResult, RootReport
+from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.sync import report_unmanaged, write_plan
 
 
 def plan_root(
     root: Root, options: RunOptions, progress: Progress, *, keep_going: bool, allow_empty: bool
-) -> RootReport:
+) -> ProjectReport:
     """Compile a project and work out which files to write. See `Project.plan` for the arguments."""
     config = root.config
     if config is None:
-        return RootReport(root, (), root.diagnostics, (), aborted=True)
+        return ProjectReport(root, root.diagnostics, aborted=True)
     require_work_tree(root)
     preparation, agents = compile_root(root, config, options, progress)
 
-    def compare(agents: Sequence[AgentResult]) -> list[RootRun]:
+    def compare(agents: Sequence[AgentResult]) -> list[Compilation]:
         if not options.staged:
             with DiskOutput(root.directory, config.output) as disk:
                 return [plan_and_compare(root, options, preparation, agents, disk)]
         with open_output(root, config.output) as index:
-            run = plan_and_compare(root, options, preparation, agents, index)
+            compilation = plan_and_compare(root, options, preparation, agents, index)
             staged = frozenset(entry.path for entry in index.entries())
-        with TrackedOutput(root.directory, config.output, staged, run.plan.files) as tracked:
-            return [run, dataclasses.replace(run.compare_with(tracked, options), staged=staged)]
+        with TrackedOutput(root.directory, config.output, staged, compilation.plan.files) as tracked:
+            return [
+                compilation,
+                dataclasses.replace(compare_again(compilation, tracked, options), staged=staged),
+            ]
 
-    report, runs = plan_write(agents, compare, keep_going=keep_going, strict=options.strict)
-    run = runs[-1]
+    report, compilations = plan_write(agents, compare, keep_going=keep_going, strict=options.strict)
+    compilation = compilations[-1]
     if report.aborted or options.local_skills is not None:  # A preview is never written.
         return report
-    if not allow_empty and removes_everything(run.plan, run.drift.comparison):
-        if run.failed:  # The errors probably explain why no agent is left.
+    if not allow_empty and removes_everything(compilation.plan, compilation.drift.comparison):
+        if compilation.failed:  # The errors probably explain why no agent is left.
             return dataclasses.replace(report, aborted=True, removed_agents=())
         flag = " --staged" if options.staged else "" if options.stdin is None else " -f -"
         raise empty_output_error(os.path.relpath(root.directory / config.output), f"render{flag}")
     # Rendering before vendoring is fine, but committing a stale store is not.
     store = check_store_index(root, preparation, Severity.ERROR if options.staged else Severity.WARNING)
     report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *store])
-    if run.staged is None:
+    if compilation.staged is None:
         return report
-    with TrackedOutput(root.directory, config.output, run.staged, run.plan.files) as tracked:
+    with TrackedOutput(root.directory, config.output, compilation.staged, compilation.plan.files) as tracked:
         untracked = tracked.has_untracked()
-    return dataclasses.replace(report, unstaged=runs[0].drift.changed_paths, has_untracked_output=untracked)
+    return dataclasses.replace(
+        report, unstaged=compilations[0].drift.changed_paths, has_untracked_output=untracked
+    )
 
 
 def plan_write(
     agents: Sequence[AgentResult],
-    compare: Callable[[Sequence[AgentResult]], list[RootRun]],
+    compare: Callable[[Sequence[AgentResult]], list[Compilation]],
     *,
     keep_going: bool,
     strict: bool,
-) -> tuple[RootReport, list[RootRun]]:
+) -> tuple[ProjectReport, list[Compilation]]:
     """Decide which agents may be written. Return the report and the results of the last `compare` call.
 
     An agent counts as failed if its files must not be overwritten, for example because a newer release wrote
@@ -79,38 +85,50 @@ def plan_write(
         keep_going: Write the other agents if some failed.
         strict: Treat warnings as errors.
     """
-    runs = compare(agents)
-    if blocked := {owner: errors for run in reversed(runs) for owner, errors in run.drift.blocked.items()}:
-        runs = compare(
+    compilations = compare(agents)
+    if blocked := {
+        owner: errors
+        for compilation in reversed(compilations)
+        for owner, errors in compilation.drift.blocked.items()
+    }:
+        compilations = compare(
             [agent.reject(blocked[agent.owner]) if agent.owner in blocked else agent for agent in agents]
         )
-    run = runs[-1]
+    compilation = compilations[-1]
     unmanaged = [
         diagnostic
-        for compared in runs
-        for diagnostic in report_unmanaged(compared.drift.comparison, run.config.output, Severity.WARNING)
+        for compared in compilations
+        for diagnostic in report_unmanaged(
+            compared.drift.comparison, compilation.config.output, Severity.WARNING
+        )
     ]
     unmanaged = escalate_warnings(unmanaged, strict=strict)
-    aborted = (run.failed and not keep_going) or any(diagnostic.is_error for diagnostic in unmanaged)
-    diagnostics = deduplicate([*run.root.diagnostics, *run.diagnostics, *unmanaged])
-    removed = () if aborted else find_removed_owners(runs[0].drift.comparison)
-    return RootReport(run.root, run.agents, diagnostics, (), run, aborted, removed_agents=removed), runs
+    aborted = (compilation.failed and not keep_going) or any(diagnostic.is_error for diagnostic in unmanaged)
+    diagnostics = deduplicate([*compilation.root.diagnostics, *compilation.diagnostics, *unmanaged])
+    removed = () if aborted else find_removed_owners(compilations[0].drift.comparison)
+    return ProjectReport(
+        compilation.root, diagnostics, compilation.agents, (), compilation, aborted, removed_agents=removed
+    ), compilations
 
 
-def write_root(report: RootReport, progress: Progress) -> RootReport:
+def write_root(report: ProjectReport, progress: Progress) -> ProjectReport:
     """Write the result of `plan_root` while holding a file lock, and report which files changed."""
-    root, run = report.root, report.run
-    if run is None or report.aborted or not (run.drift.comparison.stale or run.drift.comparison.leftovers):
+    root, compilation = report.root, report.compilation
+    if (
+        compilation is None
+        or report.aborted
+        or not (compilation.drift.comparison.stale or compilation.drift.comparison.leftovers)
+    ):
         return report
     progress("Writing")
-    name = run.config.output
+    name = compilation.config.output
     with (
         translate_output_errors(root),
         DiskOutput(root.directory, name)
-        if run.staged is None
-        else TrackedOutput(root.directory, name, run.staged, run.plan.files) as output,
+        if compilation.staged is None
+        else TrackedOutput(root.directory, name, compilation.staged, compilation.plan.files) as output,
         lock_output(output, lambda: progress("Waiting for another kagent-render")),
     ):
-        written = write_plan(run.plan, output)
+        written = write_plan(compilation.plan, output)
     changed = [f"{name}/{path}" for path in written.paths]
     return dataclasses.replace(report, changed=changed, removed=len(written.removed))

@@ -1,88 +1,70 @@
-"""The results that the pipeline returns, and the status conditions and exit code derived from them."""
+"""`ProjectReport`, the result of every command that compiles a project, and the exit code for it."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kagent_render.common.console import ExitCode
-from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, PairRef, PlatformAgentRef
-from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
+from kagent_render.common.diagnostics.model import (
+    AgentNames,
+    Diagnostic,
+    PairRef,
+    PlatformAgentRef,
+    deduplicate,
+)
+from kagent_render.common.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Sequence
 
-    from kagent_render.compiler.agentplugin.lock import AgentLock
-    from kagent_render.compiler.agentplugin.model import AgentOutcome
-    from kagent_render.compiler.lock.model import Lock
     from kagent_render.compiler.output.layout import Owner
     from kagent_render.compiler.output.plan import OutputPlan
-    from kagent_render.compiler.prepare import PairOutcome
-    from kagent_render.compiler.v0.agents import V0Agent
-    from kagent_render.pipeline.check import RootRun
+    from kagent_render.compiler.prepare import Preparation
+    from kagent_render.manifests.config import RenderConfig
+    from kagent_render.pipeline.agent_tests import AgentTests
+    from kagent_render.pipeline.drift import Drift
     from kagent_render.pipeline.roots import Root
+    from kagent_render.pipeline.status import AgentResult
 
 
 @dataclass(frozen=True, slots=True)
-class StatusCondition:
-    """A Kubernetes-style status condition. `message` is empty if the status is True."""
+class Compilation:
+    """A compiled project, its expected output files, and how the existing output differs from them.
 
-    type: Condition
-    status: bool
-    reason: str
-    message: str = ""
-
-
-_ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) for condition in Condition)
-
-
-@dataclass(frozen=True, slots=True)
-class AgentResult:
-    """The result of rendering an agent or a PlatformAgent.
-
-    Attributes:
-        outcome: The compiled agent or PlatformAgent.
-        diagnostics: The problems that determine its status conditions.
-        revision: The revision digest, or None if it could not be rendered.
-        files: The files in its output directory, keyed by relative path.
-        build_lock: Builds the agent's lock. This is slow, so it is called only to explain a change.
+    With `--staged`, `staged` lists the output files in the Git index. No other file may be deleted from disk.
     """
 
-    owner: Owner
-    outcome: PairOutcome | V0Agent | AgentOutcome
-    diagnostics: tuple[Diagnostic, ...]
-    revision: str | None = None
-    files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
-    build_lock: Callable[[], Lock | AgentLock] | None = None
+    root: Root
+    config: RenderConfig
+    preparation: Preparation
+    agents: Sequence[AgentResult]
+    plan: OutputPlan
+    drift: Drift
+    staged: frozenset[str] | None = None
 
     @property
-    def pair(self) -> PairRef:
-        """The agent's namespace, Harness and template name. Do not use it for a kube-agents PlatformAgent."""
-        assert isinstance(self.owner, PairRef)
-        return self.owner
+    def failed(self) -> bool:
+        """True if an error prevents writing the project without `--keep-going`."""
+        return self.preparation.failed or any(agent.revision is None for agent in self.agents)
 
     @property
-    def conditions(self) -> tuple[StatusCondition, ...]:
-        """The Kubernetes-style status conditions."""
-        return derive_conditions(self.diagnostics, blocked=self.outcome.blocked)
-
-    def with_diagnostics(self, diagnostics: Iterable[Diagnostic]) -> AgentResult:
-        """Return a copy with more diagnostics, such as those about a stale lock."""
-        return replace(self, diagnostics=(*self.diagnostics, *diagnostics))
-
-    def reject(self, errors: Iterable[Diagnostic]) -> AgentResult:
-        """Return a copy marked as failed with `errors`, so that the agent's existing files are kept."""
-        return AgentResult(self.owner, self.outcome, (*self.diagnostics, *errors))
+    def diagnostics(self) -> list[Diagnostic]:
+        """The diagnostics from compiling and building the output, without those about outdated files."""
+        of_agents = (diagnostic for agent in self.agents for diagnostic in agent.diagnostics)
+        return deduplicate([*self.preparation.all_diagnostics, *of_agents])
 
 
 @dataclass(frozen=True, slots=True)
-class RootReport:
-    """The result of running a command on one project. Paths are relative to the project.
+class ProjectReport:
+    """The result of checking, planning or writing one project. Paths are relative to the project.
 
     Attributes:
-        agents: The results of the ordinary agents, followed by those of the PlatformAgents.
+        root: The project's directory and configuration. Its structure may change between releases.
+        diagnostics: All errors, warnings and notes.
+        agents: Every agent of any kind, with its revision and status conditions. PlatformAgents come last.
         changed: The files that were written or deleted. For a check, the files that are out of date.
-        run: The intermediate results, or None if nothing was compiled.
+        compilation: The intermediate values, if anything was compiled. They may change between releases.
         aborted: True if an error prevents writing.
         removed: How many of the changed files were deleted.
         removed_agents: The agents and PlatformAgents that rendering removes.
@@ -91,10 +73,10 @@ class RootReport:
     """
 
     root: Root
-    agents: Sequence[AgentResult]
     diagnostics: Sequence[Diagnostic]
-    changed: Sequence[str]
-    run: RootRun | None = None
+    agents: Sequence[AgentResult] = ()
+    changed: Sequence[str] = ()
+    compilation: Compilation | None = None
     aborted: bool = False
     removed: int = 0
     removed_agents: Sequence[Owner] = ()
@@ -102,19 +84,31 @@ class RootReport:
     has_untracked_output: bool = False
 
     @property
+    def ok(self) -> bool:
+        """True if there is no error. For a check, this means that the rendered files are up to date too."""
+        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
+
+    @property
+    def tests(self) -> AgentTests:
+        """The project's test cases and their transcripts, read again on each access."""
+        from kagent_render.pipeline.agent_tests import AgentTests  # slow to import
+
+        return AgentTests(self.root, self.agents)
+
+    @property
     def pairs(self) -> list[AgentResult]:
-        """The results of all agents except PlatformAgents."""
+        """The part of `agents` that kagent runs. Each is named by a pair of a Harness and a template."""
         return [agent for agent in self.agents if isinstance(agent.owner, PairRef)]
 
     @property
     def platform_agents(self) -> list[AgentResult]:
-        """The results of the PlatformAgents."""
+        """The part of `agents` that kube-agents runs."""
         return [agent for agent in self.agents if isinstance(agent.owner, PlatformAgentRef)]
 
     @property
     def plan(self) -> OutputPlan | None:
         """The files that the output directory should contain, or None if they must not be written."""
-        return None if self.run is None or self.aborted else self.run.plan
+        return None if self.compilation is None or self.aborted else self.compilation.plan
 
     @property
     def names(self) -> AgentNames:
@@ -122,38 +116,6 @@ class RootReport:
         owners = [*(agent.owner for agent in self.agents), *self.removed_agents]
         mentioned = (*owners, *(diagnostic.pair for diagnostic in self.diagnostics))
         return AgentNames(owner for owner in mentioned if isinstance(owner, PairRef))
-
-
-def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:
-    """Compute the Kubernetes-style status conditions of an agent or PlatformAgent from its diagnostics.
-
-    Conditions are evaluated in the order of the `Condition` enum. The first one with an error is False
-    with that error's reason, and all later ones are False with the reason `Blocked`. If the agent
-    depends on an invalid manifest, every condition is False with the reason `Blocked`.
-    """
-    errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
-    if not errors and not blocked:
-        return _ALL_TRUE
-    if blocked or any(error.condition is None for error in errors):
-        return tuple(
-            _blocked_condition(condition, "a required document is invalid") for condition in Condition
-        )
-    conditions: list[StatusCondition] = []
-    failed: Condition | None = None
-    for condition in Condition:
-        first_error = next((error for error in errors if error.condition is condition), None)
-        if failed is not None:
-            conditions.append(_blocked_condition(condition, f"blocked by {failed}"))
-        elif first_error is not None:
-            failed = condition
-            conditions.append(StatusCondition(condition, False, first_error.reason, first_error.message))
-        else:
-            conditions.append(StatusCondition(condition, True, SUCCESS_REASONS[condition]))
-    return tuple(conditions)
-
-
-def _blocked_condition(condition: Condition, message: str) -> StatusCondition:
-    return StatusCondition(condition, False, Reason.BLOCKED, message)
 
 
 def exit_code_for(diagnostics: Iterable[Diagnostic]) -> ExitCode:

@@ -11,14 +11,8 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.credentials import format_command
-from kagent_render.manifests.hub import (
-    ConfigMapKeyRef,
-    Inventory,
-    McpBinding,
-    McpProtocol,
-    McpServer,
-    SecretKeyRef,
-)
+from kagent_render.manifests.hub import ConfigMapKeyRef, McpBinding, McpProtocol, McpServer, SecretKeyRef
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.toolpins import ToolPin
 
 _SERVICE_LABEL: Final = "svc"

@@ -22,7 +22,8 @@ from kagent_render.compiler.preview import map_templates
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests import v0
-from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Inventory, Skill
+from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.packages.errors import ArchiveError
 from kagent_render.manifests.packages.package import (
     LockedContent,

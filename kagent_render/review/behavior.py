@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from kagent_render.manifests.objects import walk_fields
 from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
-from kagent_render.pipeline.results import RootReport
 from kagent_render.review.changes import MAX_VALUE_CHARS, ChangeKind, Patch
 from kagent_render.review.model import CaseChange
 from kagent_render.review.snapshot import RootSnapshot
@@ -69,9 +68,9 @@ def _list_calls(case: AgentCase | None) -> set[str]:
 
 
 def _read_cases(side: RootSnapshot | None) -> dict[str, AgentCase]:
-    if side is None or side.run is None:
+    if side is None or side.compilation is None:
         return {}
-    return AgentTests(RootReport(side.root, side.run.agents, (), ())).cases
+    return AgentTests(side.root, side.compilation.agents).cases
 
 
 def _define(case: AgentCase) -> object:

@@ -79,7 +79,7 @@ class Dependencies:
             [*_list_sources(before), *(copy.source for copy in old)],
             [*_list_sources(after), *(copy.source for copy in new)],
         )
-        if after.project.run and after.project.run.config.locks_only:
+        if after.project.compilation and after.project.compilation.config.locks_only:
             changes += self._find_undeployed(before, after)
         return list(dict.fromkeys(changes))
 

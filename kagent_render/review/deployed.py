@@ -16,8 +16,8 @@ from kagent_render.common.fs import Listing, Reader, ReadError, SkippedEntry
 from kagent_render.compiler.output.layout import Owner, classify_path
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.paths import BRANCH_CONFIG
-from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.guards import index_objects
+from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, widening
@@ -91,7 +91,7 @@ class DeployedFiles:
 
 
 def find_unexplained_output(
-    base: DeployedFiles, head: DeployedFiles, before: RootRun | None, after: RootRun | None
+    base: DeployedFiles, head: DeployedFiles, before: Compilation | None, after: Compilation | None
 ) -> dict[Owner | None, list[Change]]:
     """Return a widening change for each edit to the rendered output that the manifests do not explain.
 
@@ -105,7 +105,8 @@ def find_unexplained_output(
     """
     changes: defaultdict[Owner | None, list[Change]] = defaultdict(list)
     old, new = (
-        output_path(run.root.repo_path, run.config.output) if run else None for run in (before, after)
+        output_path(compilation.root.repo_path, compilation.config.output) if compilation else None
+        for compilation in (before, after)
     )
     if old and old != new and head.entries(old):
         # The deployer may still point here, and no later review will look at this directory.
@@ -120,8 +121,8 @@ def find_unexplained_output(
 def find_changed_overlays(
     base: Callable[[], Kustomizations],
     head: Callable[[], Kustomizations],
-    before: RootRun | None,
-    after: RootRun,
+    before: Compilation | None,
+    after: Compilation,
 ) -> Iterator[Change]:
     """Report new or edited kustomizations in the repository that modify a project's rendered objects."""
     new = set() if after.config.locks_only else _list_overlays(head(), after)
@@ -133,12 +134,12 @@ def find_changed_overlays(
         yield widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
 
 
-def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]:
+def _list_overlays(kustomizations: Kustomizations, compilation: Compilation) -> set[Overlay]:
     if not kustomizations.has_transformations:
         return set()
-    objects = index_objects(run.config, run.preparation).items()
+    objects = index_objects(compilation.config, compilation.preparation).items()
     return kustomizations.list_overlays(
-        {posixpath.join(run.root.repo_path, path): documents for path, documents in objects}
+        {posixpath.join(compilation.root.repo_path, path): documents for path, documents in objects}
     )
 
 
@@ -151,9 +152,9 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
 
 
 def _check_files(
-    base: DeployedFiles, head: DeployedFiles, directory: str, run: RootRun
+    base: DeployedFiles, head: DeployedFiles, directory: str, compilation: Compilation
 ) -> Iterator[tuple[Owner | None, Change]]:
-    derived = {f"{directory}/{path}" for path in run.drift.comparison.unchanged}
+    derived = {f"{directory}/{path}" for path in compilation.drift.comparison.unchanged}
     for path in head.entries(directory):
         if path in derived:
             continue

@@ -19,8 +19,8 @@ from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
-from kagent_render.compiler.v0.agents import Member, V0Agent
 from kagent_render.compiler.v0.lock import pin_agent
+from kagent_render.compiler.v0.model import Member, V0Agent
 from kagent_render.manifests.hub import Isolation, SecretKeyRef
 from kagent_render.manifests.source_identity import format_source
 from kagent_render.review import topics

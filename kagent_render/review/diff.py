@@ -304,23 +304,28 @@ class _ReviewBuilder:
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         """Compare a project's settings, output and tests. One of its two versions may be missing."""
-        old_run, new_run = before.run if before else None, after.run if after else None
+        old_compilation, new_compilation = (
+            before.compilation if before else None,
+            after.compilation if after else None,
+        )
         changes: list[Change] = []
-        if (before and not old_run) or (after and not new_run):
+        if (before and not old_compilation) or (after and not new_compilation):
             # With an invalid configuration, the agents are unknown. The project's own errors fail the gate.
             self._old = [agent for agent in self._old if agent.project is not before]
             self._new = [agent for agent in self._new if agent.project is not after]
         else:
-            self._output[path] = find_unexplained_output(self._base.files, self._head.files, old_run, new_run)
+            self._output[path] = find_unexplained_output(
+                self._base.files, self._head.files, old_compilation, new_compilation
+            )
             changes += self._output[path].pop(None, ())
             self._add_tests(path, before, after)
         if before and not after:
             orphans = find_orphaned_locks(before, Subdirectory(self._head.files.reader, path))
             self._new += (AgentVersion(self._head, before, owner, state) for owner, state in orphans.items())
-        if new_run:
+        if new_compilation:
             loaders = partial(self._kustomizations, self._base), partial(self._kustomizations, self._head)
-            changes += find_changed_overlays(*loaders, old_run, new_run)
-            changes += find_changed_entrypoints(old_run, new_run) if old_run else ()
+            changes += find_changed_overlays(*loaders, old_compilation, new_compilation)
+            changes += find_changed_entrypoints(old_compilation, new_compilation) if old_compilation else ()
         settings = before.root_subject if before else None, after.root_subject if after else None
         if subject := compare_subject(SubjectType.ROOT, path or ".", path, *settings, changes):
             self._subjects.append(subject)

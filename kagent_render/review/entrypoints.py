@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.manifests.objects import find_config_map_names, is_primary
-from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.results import Compilation
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, widening
 from kagent_render.review.sides import Side
@@ -55,7 +55,7 @@ def find_new_place(
     return None
 
 
-def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
+def find_changed_entrypoints(before: Compilation, after: Compilation) -> Iterator[Change]:
     """Report each entry point of a project that gained or lost an object that exists in both versions."""
     existed = {entry.label for entry in before.preparation.entrypoints}
     exists = {entry.label for entry in after.preparation.entrypoints}
@@ -81,16 +81,16 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
         yield unconfirmed(topics.ENTRY_POINT, label, kind if label in exists else ChangeKind.REMOVED, note)
 
 
-def _map_entrypoints(run: RootRun) -> dict[ObjectRef, set[tuple[str, str]]]:
+def _map_entrypoints(compilation: Compilation) -> dict[ObjectRef, set[tuple[str, str]]]:
     """Map each object that agents may use to the label and origin of the entry points that build it."""
-    documents = run.preparation.documents
+    documents = compilation.preparation.documents
     config_maps = find_config_map_names(documents)
     found: dict[ObjectRef, set[tuple[str, str]]] = {}
     for document in documents:
         if is_primary(document) or (document.ref.kind == "ConfigMap" and document.ref.name in config_maps):
             found[document.ref] = set()
-    for entry in run.preparation.entrypoints:
+    for entry in compilation.preparation.entrypoints:
         for document in entry.documents:
-            ref = with_default_namespace(document, run.config.namespace).ref
+            ref = with_default_namespace(document, compilation.config.namespace).ref
             found.get(ref, set()).add((entry.label, entry.origin))
     return found

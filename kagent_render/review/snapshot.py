@@ -20,18 +20,19 @@ from kagent_render.compiler.lock.model import Lock, LockedSkill
 from kagent_render.compiler.lock.staleness import only_renderer_changed
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path, lock_path
 from kagent_render.compiler.prepare import Preparation
-from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.source_identity import source_identity
 from kagent_render.manifests.v0 import as_v1alpha2
-from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
+from kagent_render.pipeline.check import compare_again, compile_root, plan_and_compare
 from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.results import AgentResult
+from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
+from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.working_copy import WorkingCopy
 from kagent_render.review import topics
 from kagent_render.review.changes import (
@@ -132,7 +133,7 @@ class RootSnapshot:
     root_subject: SubjectSnapshot
     subjects: Mapping[Owner, SubjectSnapshot] = field(default_factory=dict)
     diagnostics: Sequence[Diagnostic] = ()
-    run: RootRun | None = None
+    compilation: Compilation | None = None
 
     @property
     def documents(self) -> Sequence[Document]:
@@ -156,7 +157,7 @@ class RootSnapshot:
     @property
     def preparation(self) -> Preparation | None:
         """The compiled manifests, or None if the configuration is invalid."""
-        return self.run.preparation if self.run is not None else None
+        return self.compilation.preparation if self.compilation is not None else None
 
 
 def load_snapshot(
@@ -180,13 +181,15 @@ def load_snapshot(
         if not options.offline and _needs_download(preparation):
             preparation, agents = compile_root(root, root.config, options, progress)
         if sources_only:
-            run = plan_and_compare(root, options, preparation, agents, _open_files({}))
-            run = run.compare_with(_open_files(run.plan.files), options)
+            compilation = plan_and_compare(root, options, preparation, agents, _open_files({}))
+            compilation = compare_again(compilation, _open_files(compilation.plan.files), options)
         else:
-            run = plan_and_compare(root, options, preparation, agents, output)
-        subjects = _SubjectLoader(run, output).load_all()
-    diagnostics = deduplicate([*root.diagnostics, *run.diagnostics])
-    return RootSnapshot(root, _snapshot_root_subject(root, run, subjects), subjects, diagnostics, run)
+            compilation = plan_and_compare(root, options, preparation, agents, output)
+        subjects = _SubjectLoader(compilation, output).load_all()
+    diagnostics = deduplicate([*root.diagnostics, *compilation.diagnostics])
+    return RootSnapshot(
+        root, _snapshot_root_subject(root, compilation, subjects), subjects, diagnostics, compilation
+    )
 
 
 def _open_files(files: Mapping[str, bytes]) -> OutputReader:
@@ -213,10 +216,10 @@ def _needs_download(preparation: Preparation) -> bool:
 
 
 def _snapshot_root_subject(
-    root: Root, run: RootRun, subjects: Mapping[Owner, SubjectSnapshot]
+    root: Root, compilation: Compilation, subjects: Mapping[Owner, SubjectSnapshot]
 ) -> SubjectSnapshot:
     """Collect a project's settings, and the errors not already reported for an agent or PlatformAgent."""
-    facts = tuple(config_facts(run.config))
+    facts = tuple(config_facts(compilation.config))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     uncertain = {owner for owner, subject in subjects.items() if not subject.is_current}
     reported = {message for subject in subjects.values() for message in subject.messages}
@@ -226,7 +229,7 @@ def _snapshot_root_subject(
             for item in group
             if item.is_error and item.pair not in uncertain and item.message not in reported
         ]
-        for group in ((*root.diagnostics, *run.diagnostics), run.drift.general)
+        for group in ((*root.diagnostics, *compilation.diagnostics), compilation.drift.general)
     )
     state, description = LockState.CURRENT, ""
     if output_errors:
@@ -241,19 +244,19 @@ def _error_messages(diagnostics: Iterable[Diagnostic]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(diagnostic.message for diagnostic in diagnostics if diagnostic.is_error))
 
 
-def _find_places(run: RootRun) -> dict[Owner, frozenset[str]]:
+def _find_places(compilation: Compilation) -> dict[Owner, frozenset[str]]:
     """Map each Agent object to the entry points that build it or, if there are none, to its file."""
     built: defaultdict[ObjectRef, list[tuple[str, object]]] = defaultdict(list)
-    for entry in run.preparation.entrypoints:
+    for entry in compilation.preparation.entrypoints:
         for document in entry.documents:
-            located = with_default_namespace(document, run.config.namespace)
+            located = with_default_namespace(document, compilation.config.namespace)
             built[located.ref].append((entry.label, as_v1alpha2(located).value))
     agents = {
         outcome.pair: agent.document
-        for outcome in run.preparation.pairs
+        for outcome in compilation.preparation.pairs
         if (agent := outcome.graph.candidate.agent)
     }
-    agents |= {v0_agent.pair: v0_agent.document for v0_agent in run.preparation.v0_agents}
+    agents |= {v0_agent.pair: v0_agent.document for v0_agent in compilation.preparation.v0_agents}
     return {
         pair: frozenset(
             [label for label, value in built[manifest.ref] if value == manifest.value] or [manifest.path]
@@ -268,21 +271,21 @@ class _SubjectLoader:
     Committed locks are read on demand, so `output` must stay open while the loader is used.
     """
 
-    def __init__(self, run: RootRun, output: OutputReader) -> None:
-        self._run = run
+    def __init__(self, compilation: Compilation, output: OutputReader) -> None:
+        self._run = compilation
         self._locks = CommittedLocks(output)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
         """Return every agent and PlatformAgent, even if it failed to compile or only its lock remains."""
-        run = self._run
-        places = _find_places(run)
+        compilation = self._run
+        places = _find_places(compilation)
         declared = {
             agent.owner: dataclasses.replace(
                 self._load_agent(agent), places=places.get(agent.owner, frozenset())
             )
-            for agent in run.agents
+            for agent in compilation.agents
         }
-        kept = {owner: self._load_failed(owner) for owner in run.plan.kept if owner not in declared}
+        kept = {owner: self._load_failed(owner) for owner in compilation.plan.kept if owner not in declared}
         return {**declared, **kept, **{owner: self._load_orphan(owner) for owner in self._orphans()}}
 
     def _orphans(self) -> Iterator[Owner]:
@@ -457,7 +460,7 @@ def find_unpinned_edits(
 
 
 def _read_own_skills(side: RootSnapshot | None, owner: Owner) -> Mapping[LockedSkill, Package]:
-    for agent in side.run.agents if side and side.run else ():
+    for agent in side.compilation.agents if side and side.compilation else ():
         if (
             side
             and agent.owner == owner

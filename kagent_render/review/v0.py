@@ -15,7 +15,8 @@ from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.origins import SERVICE_SUFFIX
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent, read_server
+from kagent_render.compiler.v0.agents import read_server
+from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.credentials import format_command

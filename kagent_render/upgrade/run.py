@@ -32,7 +32,7 @@ from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_root, write_root
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.vendor import vendor_roots
 from kagent_render.pipeline.working_copy import report_unpinned_edit
@@ -62,7 +62,7 @@ class UpgradeResult:
     """The outdated pins, one report for each project, and whether the files were changed."""
 
     updates: Sequence[Update]
-    reports: Sequence[RootReport]
+    reports: Sequence[ProjectReport]
     written: bool = False
 
     @property
@@ -101,9 +101,7 @@ def upgrade_projects(
             return replace(found, reports=plans)
         stores = vendor_roots([root for root in roots if root.files.exists(INDEX_PATH)], options, progress)
         if not all(store.written for store in stores):
-            return replace(
-                found, reports=[RootReport(store.root, (), store.diagnostics, ()) for store in stores]
-            )
+            return replace(found, reports=[ProjectReport(store.root, store.diagnostics) for store in stores])
         rollback.pop_all()
     reports = []
     for before, planned in zip(found.reports, plans, strict=True):
@@ -114,7 +112,7 @@ def upgrade_projects(
     return UpgradeResult(found.updates, reports, written=True)
 
 
-def _plan(root: Root, options: RunOptions, progress: Progress) -> RootReport:
+def _plan(root: Root, options: RunOptions, progress: Progress) -> ProjectReport:
     with translate_output_errors(root):
         return plan_root(root, options, progress, keep_going=False, allow_empty=False)
 
@@ -166,7 +164,7 @@ class _UpdateFinder:
                 found = list(self._examine(root))
             updates += (result for result in found if isinstance(result, Update))
             problems = deduplicate(result for result in found if isinstance(result, Diagnostic))
-            reports.append(RootReport(root, (), escalate_warnings(problems, strict=self._options.strict), ()))
+            reports.append(ProjectReport(root, escalate_warnings(problems, strict=self._options.strict)))
         result = UpgradeResult(updates, reports)
         if not result.failed and (unknown := sorted(self._names - self._known_names)):
             similar = suggest(unknown[0], sorted(self._known_names))

@@ -22,7 +22,7 @@ def _commit(root: Path) -> None:
 
 def _previewed_skill(root: Path, **skills: Path) -> str:
     plan = Project.open(root).preview(skills=skills)
-    (files,) = plan.skills(plan.pairs[0]).values()
+    (files,) = plan.skills(plan.locked[0]).values()
     return files.read("SKILL.md").decode()
 
 
@@ -135,7 +135,7 @@ def test_private_files_are_not_part_of_a_skill(project: Path) -> None:
     for name in (".env", "key.pem", "new.md"):
         (project / "skills/triage" / name).touch()
     plan = Project.open(project).preview()
-    (files,) = plan.skills(plan.pairs[0]).values()
+    (files,) = plan.skills(plan.locked[0]).values()
     assert sorted(files.contents) == ["SKILL.md", "new.md"]
 
 
@@ -169,5 +169,5 @@ def test_skill_at_the_top_has_only_tracked_files(project: Path) -> None:
     edit(project / "agents/assistant.yaml", "      path: skills/triage\n", "")
     (project / "my-keys.txt").touch()
     plan = Project.open(project).preview()
-    (files,) = plan.skills(plan.pairs[0]).values()
+    (files,) = plan.skills(plan.locked[0]).values()
     assert (files.exists("SKILL.md"), files.exists("my-keys.txt")) == (True, False)

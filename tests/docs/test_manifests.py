@@ -21,7 +21,8 @@ from kagent_render.compiler.tree.tree import MAX_NODES
 from kagent_render.manifests.base import StrictModel
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import KIND_VERSIONS, decode_documents
-from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, Inventory
+from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.renderconfig import RenderConfigSpec, decode_config
 from kagent_render.manifests.shape import get_shape

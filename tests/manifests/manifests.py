@@ -11,7 +11,7 @@ from kagent_render.manifests.decoding import decode_document, decode_documents
 
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.manifests.hub import Inventory
+    from kagent_render.manifests.inventory import Inventory
 
 
 DIGEST = "sha256:" + "0" * 64

@@ -6,7 +6,7 @@ import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.pipeline.results import derive_conditions
+from kagent_render.pipeline.status import derive_conditions
 
 CLEAN = [("True", "Accepted"), ("True", "Resolved"), ("True", "Compatible"), ("True", "Prepared")]
 BLOCKED = ("False", "Blocked")

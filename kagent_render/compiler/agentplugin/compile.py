@@ -54,7 +54,8 @@ from kagent_render.compiler.agentplugin.status import (
     select_plugins,
     volume_name,
 )
-from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, Inventory, PlatformAgent, Secret
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, Secret
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import suggest_kind
 from kagent_render.manifests.packages.errors import ArtifactError
 

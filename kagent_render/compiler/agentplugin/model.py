@@ -13,7 +13,8 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.values import value_class
-from kagent_render.manifests.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
+from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, PluginEnvVar
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.packages.errors import ArtifactError
 
 DEFAULT_PROFILE: Final = "default"

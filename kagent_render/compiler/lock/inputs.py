@@ -20,7 +20,8 @@ from kagent_render.compiler.targets.base import Manifest
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.hub import Harness, Inventory, ManifestObject
+from kagent_render.manifests.hub import Harness, ManifestObject
+from kagent_render.manifests.inventory import Inventory
 
 Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
 

@@ -28,10 +28,10 @@ from kagent_render.manifests.hub import (
     Agent,
     AgentTemplate,
     Harness,
-    Inventory,
     LabelRequirement,
     LabelSelector,
 )
+from kagent_render.manifests.inventory import Inventory
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
 """The maximum number of diagnostics per agent. Cycles among a few templates can produce thousands."""

@@ -11,7 +11,8 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.values import value_class
-from kagent_render.manifests.hub import Agent, AgentBinding, AgentTemplate, Harness, Inventory, Isolation
+from kagent_render.manifests.hub import Agent, AgentBinding, AgentTemplate, Harness, Isolation
+from kagent_render.manifests.inventory import Inventory
 
 _T = TypeVar("_T")
 

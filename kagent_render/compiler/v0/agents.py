@@ -9,137 +9,27 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, Severity, escalate_warnings
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.document import Document
 from kagent_render.common.gotemplate.errors import TemplateError, TemplateSyntaxError
-from kagent_render.common.values import value_class
+from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.compiler.v0.refusals import find_refusals
 from kagent_render.manifests import v0
 from kagent_render.manifests.decoding import check_readable, check_variables, decode_document
 from kagent_render.manifests.external import is_external, report_missing, tolerate_missing
 from kagent_render.manifests.hub import McpServer
 from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent
-from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
+from kagent_render.manifests.toolpins import NO_PINS, ToolPins
 
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 FindService = Callable[[str, str], Document | None]
 """A function that looks up a Kubernetes Service by name and namespace."""
-
-
-@value_class
-class Use:
-    """An object that an agent refers to, directly or through a model or MCP server.
-
-    Attributes:
-        referrer: The object that has the reference.
-        name: The object's name, as `namespace/name` if it is not in the agent's namespace.
-        definitions: Every distinct manifest of the object, starting with the closest to the agent's file. All
-            are reviewed, because any could be the deployed one. Empty for a Secret or a missing object.
-        keys: The keys that are read from a Secret or ConfigMap, or None for all of them.
-        pin: The pinned tools that the agent selects from an MCP server.
-    """
-
-    referrer: Document
-    field: FieldPath
-    kind: str
-    name: str
-    definitions: tuple[Document, ...]
-    keys: tuple[str, ...] | None = None
-    pin: ToolPin | None = None
-
-    @property
-    def label(self) -> str:
-        """The object as `KIND NAME`."""
-        return f"{self.kind} {self.name}"
-
-    @property
-    def tool(self) -> Mapping[str, Any]:
-        """The entry of `tools` that names this MCP server or agent. Empty for any other object."""
-        is_tool = self.field[-2:] in (("mcpServer", "name"), ("agent", "name"))
-        return as_mapping(get_field(self.referrer.value, *self.field[:-2]) if is_tool else None)
-
-    @property
-    def is_server(self) -> bool:
-        """Whether the agent gets MCP tools from the object."""
-        return self.field[-2:] == ("mcpServer", "name")
-
-    @property
-    def is_deployed(self) -> bool:
-        """Whether the repository deploys the object, as opposed to keeping a copy in `.kagent/external/`."""
-        return not all(map(is_external, self.definitions))
-
-    def data(self, config_map: Document) -> dict[str, Any]:
-        """Return the keys and values that the agent reads from the given manifest of this ConfigMap."""
-        entries = (as_mapping(config_map.value.get(block)).items() for block in ("data", "binaryData"))
-        return {
-            key: value for group in entries for key, value in group if self.keys is None or key in self.keys
-        }
-
-
-@value_class
-class Member:
-    """One node in the call tree of a kagent 0.x agent: the agent itself, or an agent that it calls.
-
-    Attributes:
-        path: The sub-agent's path, such as `reviewer/critic`. Empty for the top agent.
-        name: The agent's name, as `namespace/name` if its caller is in another namespace.
-        document: Its manifest. None if the manifest is missing or invalid, or this agent was already listed.
-        prompt: The system prompt after template expansion.
-    """
-
-    path: str
-    name: str
-    document: Document | None
-    prompt: str = ""
-    uses: tuple[Use, ...] = ()
-
-    def get(self, *field: str | int) -> Any:
-        """Return the value of a field in the manifest, or None."""
-        return get_field(self.document.value, *field) if self.document else None
-
-    @property
-    def description(self) -> str:
-        """The text that describes the agent to its callers."""
-        return self.get("spec", "description") or ""
-
-    @property
-    def image(self) -> str:
-        """The image of a BYO ("bring your own") agent, as it is written."""
-        return self.get("spec", "byo", "deployment", "image") or ""
-
-
-@value_class
-class V0Agent:
-    """A kagent 0.x agent and the agents that it calls, in depth-first order.
-
-    These agents have no Harness, so `pair.harness` holds the object's kind in lower case, such as `agent`. If
-    manifests define the same agent in different ways, each definition becomes a separate V0Agent. A suffix on
-    `pair.harness` then says where the definition comes from.
-    """
-
-    pair: PairRef
-    document: Document
-    members: tuple[Member, ...]
-    diagnostics: tuple[Diagnostic, ...]
-    blocked: bool = False
-
-    @property
-    def pinned_servers(self) -> set[tuple[str, str]]:
-        """The namespace and name of each pinned MCP server that the agent uses."""
-        return {
-            (use.pin.namespace, use.pin.server) for member in self.members for use in member.uses if use.pin
-        }
-
-    @property
-    def compiled(self) -> V0Agent | None:
-        """The agent itself, or None if it has errors."""
-        return None if any(problem.is_error for problem in self.diagnostics) else self
 
 
 def compile_agents(

@@ -26,7 +26,7 @@ from kagent_render.compiler.lock.model import (
     LockedTemplate,
 )
 from kagent_render.compiler.lock.pin import lock_pins
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent
+from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables

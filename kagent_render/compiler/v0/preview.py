@@ -11,7 +11,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.origins import SERVICE_SUFFIX
 from kagent_render.compiler.stand_ins import create_unknown_server
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent, decode_as
+from kagent_render.compiler.v0.agents import decode_as
+from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import STAND_IN_PATH
 from kagent_render.manifests.hub import (
@@ -19,7 +20,6 @@ from kagent_render.manifests.hub import (
     AgentBinding,
     AgentTemplate,
     Harness,
-    Inventory,
     Isolation,
     LabelSelector,
     McpBinding,
@@ -27,6 +27,7 @@ from kagent_render.manifests.hub import (
     ModelConfig,
     Variant,
 )
+from kagent_render.manifests.inventory import Inventory
 from kagent_render.manifests.objects import get_list
 
 _HARNESS: Final = "local"

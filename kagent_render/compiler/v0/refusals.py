@@ -6,15 +6,12 @@ These rules were observed with kagent's CRD and reconciler. They are not all of 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.v0.model import Member, Use
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.v0 import DECLARATIVE, DEFAULT_MODEL, OLD_VERSION
-
-if TYPE_CHECKING:
-    from kagent_render.compiler.v0.agents import Member, Use
 
 _Problems = Iterator[tuple[FieldPath, str, str]]
 

@@ -15,7 +15,8 @@ from kagent_render.compiler.bundle import McpTool
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.targets.boundary import CompiledBoundary
-from kagent_render.compiler.v0.agents import Member, Use, V0Agent, compile_agents
+from kagent_render.compiler.v0.agents import compile_agents
+from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import SecretKeyRef, Variant

@@ -229,7 +229,7 @@ def test_interrupt_during_startup_does_not_mention_a_server(project: Path) -> No
 def test_only_a_preview_accepts_a_loopback_address(project: Path, host: str) -> None:
     path = project / "agents/assistant.yaml"
     path.write_text(f"{path.read_text()}  openAI: {{baseUrl: 'http://{host}:8000/v1'}}\n")
-    assert Project.open(project).preview().pairs
+    assert Project.open(project).preview().locked
     done = run("render", cwd=project)
     assert done.status == 1
     assert "write `localhost`" in done.err

@@ -14,7 +14,6 @@ from kagent_render.manifests.hub import (
     AgentBinding,
     AgentTemplate,
     Harness,
-    Inventory,
     Isolation,
     LabelRequirement,
     LabelSelector,
@@ -23,6 +22,7 @@ from kagent_render.manifests.hub import (
     ToolBinding,
     Variant,
 )
+from kagent_render.manifests.inventory import Inventory
 
 SHARED, DEDICATED = Isolation.SHARED, Isolation.DEDICATED
 EVERYTHING = LabelSelector()

@@ -1,0 +1,56 @@
+"""The index of a project's validated objects."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from typing import TYPE_CHECKING
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import (
+    Agent,
+    AgentPlugin,
+    AgentTemplate,
+    ConfigMap,
+    EgressPolicy,
+    Harness,
+    McpServer,
+    ModelConfig,
+    PlatformAgent,
+    Secret,
+)
+
+if TYPE_CHECKING:
+    from kagent_render.manifests.toolpins import ToolPin
+
+
+@value_class
+class Inventory:
+    """All validated objects of a project, for resolving references between them.
+
+    Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
+    by `(kind, namespace, name)`.
+
+    Attributes:
+        mcp_servers: RemoteMCPServers and MCPServers.
+        broken: Objects that exist but are invalid. An agent that refers to such an object fails without a
+            misleading "not found" error.
+        deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
+        tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
+            file is invalid.
+    """
+
+    harnesses: Mapping[tuple[str, str], Harness]
+    templates: Mapping[tuple[str, str], AgentTemplate]
+    model_configs: Mapping[tuple[str, str], ModelConfig]
+    mcp_servers: Mapping[tuple[str, str, str], McpServer]
+    config_maps: Mapping[tuple[str, str], ConfigMap]
+    secrets: Mapping[tuple[str, str], Secret]
+    broken: frozenset[tuple[str, str, str]] = frozenset()
+    deferred_errors: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
+    agent_plugins: Mapping[tuple[str, str], AgentPlugin] = field(default_factory=dict)
+    platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)
+    agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
+    egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
+    tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)

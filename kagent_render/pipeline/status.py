@@ -1,0 +1,103 @@
+"""The result of rendering one agent, and the status conditions derived from it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef
+from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from kagent_render.compiler.agentplugin.lock import AgentLock
+    from kagent_render.compiler.agentplugin.model import AgentOutcome
+    from kagent_render.compiler.lock.model import Lock
+    from kagent_render.compiler.output.layout import Owner
+    from kagent_render.compiler.prepare import PairOutcome
+    from kagent_render.compiler.v0.model import V0Agent
+
+
+@dataclass(frozen=True, slots=True)
+class StatusCondition:
+    """A Kubernetes-style status condition. `message` is empty if the status is True."""
+
+    type: Condition
+    status: bool
+    reason: str
+    message: str = ""
+
+
+_ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) for condition in Condition)
+
+
+@dataclass(frozen=True, slots=True)
+class AgentResult:
+    """The result of rendering an agent or a PlatformAgent.
+
+    Attributes:
+        outcome: The compiled agent or PlatformAgent.
+        diagnostics: The problems that determine its status conditions.
+        revision: The revision digest, or None if it could not be rendered.
+        files: The files in its output directory, keyed by relative path.
+        build_lock: Builds the agent's lock. This is slow, so it is called only to explain a change.
+    """
+
+    owner: Owner
+    outcome: PairOutcome | V0Agent | AgentOutcome
+    diagnostics: tuple[Diagnostic, ...]
+    revision: str | None = None
+    files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    build_lock: Callable[[], Lock | AgentLock] | None = None
+
+    @property
+    def pair(self) -> PairRef:
+        """The agent's namespace, Harness and template name. Do not use it for a kube-agents PlatformAgent."""
+        assert isinstance(self.owner, PairRef)
+        return self.owner
+
+    @property
+    def conditions(self) -> tuple[StatusCondition, ...]:
+        """The Kubernetes-style status conditions."""
+        return derive_conditions(self.diagnostics, blocked=self.outcome.blocked)
+
+    def with_diagnostics(self, diagnostics: Iterable[Diagnostic]) -> AgentResult:
+        """Return a copy with more diagnostics, such as those about a stale lock."""
+        return replace(self, diagnostics=(*self.diagnostics, *diagnostics))
+
+    def reject(self, errors: Iterable[Diagnostic]) -> AgentResult:
+        """Return a copy marked as failed with `errors`, so that the agent's existing files are kept."""
+        return AgentResult(self.owner, self.outcome, (*self.diagnostics, *errors))
+
+
+def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:
+    """Compute the Kubernetes-style status conditions of an agent or PlatformAgent from its diagnostics.
+
+    Conditions are evaluated in the order of the `Condition` enum. The first one with an error is False
+    with that error's reason, and all later ones are False with the reason `Blocked`. If the agent
+    depends on an invalid manifest, every condition is False with the reason `Blocked`.
+    """
+    errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
+    if not errors and not blocked:
+        return _ALL_TRUE
+    if blocked or any(error.condition is None for error in errors):
+        return tuple(
+            _blocked_condition(condition, "a required document is invalid") for condition in Condition
+        )
+    conditions: list[StatusCondition] = []
+    failed: Condition | None = None
+    for condition in Condition:
+        first_error = next((error for error in errors if error.condition is condition), None)
+        if failed is not None:
+            conditions.append(_blocked_condition(condition, f"blocked by {failed}"))
+        elif first_error is not None:
+            failed = condition
+            conditions.append(StatusCondition(condition, False, first_error.reason, first_error.message))
+        else:
+            conditions.append(StatusCondition(condition, True, SUCCESS_REASONS[condition]))
+    return tuple(conditions)
+
+
+def _blocked_condition(condition: Condition, message: str) -> StatusCondition:
+    return StatusCondition(condition, False, Reason.BLOCKED, message)
