@@ -1,5 +1,5 @@
 name: kagent-render
-description: Check that rendered agents are up to date, and show how a pull request changes them
+description: Review what a pull request lets agents do, and check that their locks are up to date
 branding:
   icon: check-square
   color: blue
@@ -29,7 +29,7 @@ inputs:
     description: Whether the author of a pull request may add the approval label. This suits a repository with one maintainer.
     default: "false"
   approval-label:
-    description: Label with which a reviewer approves widening changes. A later push needs a new approval
+    description: Label with which a reviewer approves a failing review. A later push needs a new approval
     default: agent-access-approved
   comment:
     description: Post the review as a pull request comment, if the token has permission

@@ -35,13 +35,8 @@ nav:
   - Home: index.md
   - concepts.md
 - Review:
-  - guides/kagent-0x.md
-  - guides/kagent-controller.md
-  - guides/abilities.md
-  - guides/review.md
+  - guides/reviewing.md
   - guides/adopting.md
-  - guides/ci.md
-  - guides/inspecting.md
   - guides/migrating.md
   - guides/agent-plugins.md
   - guides/other-tools.md
@@ -69,6 +64,10 @@ nav:
 - Reference:
   - reference/kagent-render.md
   - reference/kagent-apply.md
+  - reference/abilities.md
+  - reference/review.md
+  - reference/ci.md
+  - reference/graph.md
   - reference/configuration.md
   - reference/inputs.md
   - reference/manifests.md

@@ -14,8 +14,8 @@ from kagent_render.common.console import LazyGroup, handle_errors
 
 COMMANDS = {
     "Review": {
-        "diff": "Compare two revisions and flag changes that widen access",
-        "show": "Show the prompt, tools, Secrets and hosts of agents",
+        "diff": "Show what a change lets agents do",
+        "show": "Show what agents can do, and why",
         "graph": "Show the dependencies of agents, or the users of an object",
     },
     "Compile": {

@@ -42,7 +42,7 @@ _REPAIR: Final = "restore the file from Git, or write it again with `kagent-appl
 
 
 class Ability(StrEnum):
-    """Something that a tool lets an agent do. See docs/guides/abilities.md."""
+    """Something that a tool lets an agent do. See docs/reference/abilities.md."""
 
     READ_SECRETS = "read-secrets"
     CHANGE_CLUSTER = "change-cluster"

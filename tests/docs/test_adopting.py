@@ -17,7 +17,7 @@ _PAGE = read_page("docs/guides/adopting.md")
 
 
 def _file(path: str) -> Any:
-    blocks = code_blocks(read_page("docs/guides/ci.md"), "yaml")
+    blocks = code_blocks(read_page("docs/reference/ci.md"), "yaml")
     (text,) = (block.text for block in blocks if block.path == path)
     return yaml.safe_load(text)
 

@@ -1,4 +1,4 @@
-"""The hooks, CI jobs, report formats and `verify` example in the CI guide."""
+"""The hooks, CI jobs, report formats and `verify` example in the CI reference."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
 from tests.support import REPOSITORY, go_program
 
-_PAGE = read_page("docs/guides/ci.md")
+_PAGE = read_page("docs/reference/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
 _WORKFLOWS = [
     (name, block)
-    for name in ("docs/guides/ci.md", "docs/guides/adopting.md")
+    for name in ("docs/reference/ci.md", "docs/guides/reviewing.md")
     for block in code_blocks(read_page(name), "yaml")
 ]
 _PINNED = re.compile(r"[\w-]+/[\w/-]+@[0-9a-f]{40}|OWNER/kagent-gitops@COMMIT")

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import yaml
 
 from kagent_render.compiler.adapters import get_adapter
 from kagent_render.compiler.credentials import CredentialBinding, egress_rules
 from kagent_render.manifests.hub import SecretKeyRef, Variant
-from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 
 TEXT = read_page("docs/reference/targets.md")
@@ -36,10 +34,3 @@ def test_egress_example() -> None:
     binding = CredentialBinding("api.openai.com", "authorization", "Bearer ", ("OPENAI_API_KEY",), secret)
     origins = ("http://kagent-controller.kagent.svc.cluster.local:8083", "https://api.openai.com:443")
     assert yaml.safe_load(example.text) == egress_rules("agent-team", origins, (binding,))
-
-
-def test_guide_for_the_kagent_target(tmp_path: Path) -> None:
-    for command, expected in console_commands(read_page("docs/guides/kagent-controller.md"), "tour"):
-        status, output = run_command(command, tmp_path)
-        assert status == 0, output
-        assert matches_output(expected, output), f"{command}\n{output}"

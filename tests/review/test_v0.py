@@ -7,8 +7,6 @@ from typing import Any
 
 import pytest
 
-from tests.docs.console import console_commands, matches_output, run_command
-from tests.docs.markdown import code_blocks, read_page
 from tests.inputs.repository import Repository, config, overlay, patch
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.running import Run, run, tree
@@ -306,13 +304,3 @@ def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
     text = (repo.path / "clerk.yaml").read_text()
     moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
     assert changes(review(repo, {}, {"clerk.yaml": moved})) == ["tool RemoteMCPServer orders: erase"]
-
-
-def test_guide(tmp_path: Path) -> None:
-    page = read_page("docs/guides/kagent-0x.md")
-    git(tmp_path, "init", "--quiet", "--initial-branch=main")
-    Repository(tmp_path).write({it.path: it.text for it in code_blocks(page, "yaml") if it.path})
-    Repository(tmp_path).commit()
-    for command, expected in console_commands(page, "tour"):
-        status, output = run_command(command, tmp_path)
-        assert (status, matches_output(expected, output)) == (0, True), output

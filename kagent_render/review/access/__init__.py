@@ -1,4 +1,4 @@
-"""Work out what each agent can do. See docs/guides/abilities.md.
+"""Work out what each agent can do. See docs/reference/abilities.md.
 
 `catalog` says which API requests a tool can make, and `rbac` says which of them its account may make.
 `powers` turns those into abilities. `servers` does this for each tool of an MCP server, and `profiles` for a
