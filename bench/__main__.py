@@ -6,6 +6,7 @@ import argparse
 import os
 import platform
 import tempfile
+import time
 from pathlib import Path
 
 from bench.measure import Size
@@ -19,7 +20,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument("rows", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)} (default: all)")
     for name, text in {
-        "templates": "number of AgentTemplates",
+        "templates": "number of agents",
         "factor": "size multiplier for `growth`",
         "rounds": "measurements per result",
         "plugins": "number of plugins for `git`",
@@ -37,7 +38,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _run_benchmarks(names: list[str], size: Size) -> int:
-    exceeded = False
+    exceeded, started = False, time.monotonic()
     with temporary_directory() as directory:
         kind = "files in memory" if MEMORY in directory.parents else "files on disk"
         print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, {kind}, {size.rounds} rounds")
@@ -52,6 +53,7 @@ def _run_benchmarks(names: list[str], size: Size) -> int:
                         f"{status:6} ({result.baseline})",
                         flush=True,
                     )
+    print(f"Finished in {(time.monotonic() - started) / 60:.1f} minutes")
     return int(exceeded)
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import yaml
 
 from bench.workspace import Repository
+from kagent_apply.cli.main import GC_THRESHOLDS
 from kagent_apply.controller.applied import ClusterSource
 from kagent_apply.controller.client import Kubernetes, load_configuration
 from kagent_apply.model.instance import PreparedRevision
@@ -49,7 +50,7 @@ def git_source(repository: Repository) -> Source:
 
 
 def cluster_source(repository: Repository, server: ApiServer) -> Source:
-    """Apply a rendered `ateapi/v1` repository, and read revisions from the API server."""
+    """Apply a rendered repository, and read revisions from the API server."""
     applied: set[bytes] = set()
 
     def apply() -> None:
@@ -94,7 +95,7 @@ def _index(source: Source, cache: Path) -> RevisionIndex:
 def _refresh(index: RevisionIndex, repository: Repository) -> float:
     """Return the seconds until a poll has found a change and every agent is served."""
     thresholds = gc.get_threshold()
-    gc.set_threshold(20_000)  # as `kagent_apply.cli.main` does
+    gc.set_threshold(*GC_THRESHOLDS)
     before, started = index.commit, time.perf_counter()
     index.refresh()
     seconds = time.perf_counter() - started

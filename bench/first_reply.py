@@ -10,7 +10,18 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, Size, alternate, ratio_result, run
+from bench.measure import (
+    PROGRAM,
+    PYTHON,
+    SERVICE_PROGRAM,
+    Result,
+    Size,
+    alternate,
+    collector_script,
+    ratio_result,
+    run,
+)
+from kagent_apply.cli.main import GC_THRESHOLDS
 from kagent_apply.conformance.model import scripted_model
 
 BUDGET = 2.5
@@ -39,7 +50,14 @@ def first_reply(directory: Path, size: Size) -> Iterator[Result]:
         command = (*SERVICE_PROGRAM, "run", "--path", project, "--base-url", model.url, "-m", "Hello")
         ratio = alternate(
             partial(_time_reply, directory, *command),
-            partial(_time_reply, directory, PYTHON, "-c", _BARE_SCRIPT, model.url),
+            partial(
+                _time_reply,
+                directory,
+                PYTHON,
+                "-c",
+                collector_script(GC_THRESHOLDS) + _BARE_SCRIPT,
+                model.url,
+            ),
             size.rounds,
         )
     yield ratio_result("run -m, start to reply", ratio, BUDGET, "a bare pydantic-ai script")

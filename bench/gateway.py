@@ -1,4 +1,4 @@
-"""Measure the gateway's CPU time per streamed event and its memory per open stream.
+"""Measure the gateway's CPU time and delay per streamed event, and its memory per open stream.
 
 The source, the server under test and the client are separate processes. CPU time is counted while all streams
 are open. The cost of starting and finishing a task is reported separately, without a budget.
@@ -35,6 +35,9 @@ from tests import postgresql
 PROXY_BUDGET = 1 / 0.4
 SDK_BUDGET = 1 / 10
 STREAM_BYTES = 150_000
+DELAY_SECONDS = 0.15
+"""A busy gateway pauses for up to 100 ms between writes. The rest is for storing and sending a batch."""
+
 _NAMESPACE = "agent-team"
 _SDK_EVENTS = 8
 """The SDK rewrites the whole task for each event, so short tasks are its best case."""
@@ -57,6 +60,8 @@ class _Cost:
     event_seconds: float
     task_seconds: float
     memory: int
+    delay_seconds: float
+    """The 95th percentile of the time from the source to the client."""
 
 
 def gateway(directory: Path, size: Size) -> Iterator[Result]:
@@ -91,6 +96,7 @@ def gateway(directory: Path, size: Size) -> Iterator[Result]:
             yield _compare(name, pairs, PROXY_BUDGET, "a pass-through proxy")
             if sdk_pairs:
                 yield _compare(name, sdk_pairs, SDK_BUDGET, "a2a-sdk's handler and store")
+                yield _compare_delay(f"added delay of an event, {streams:,} streams, p95", pairs)
             peak = max(cost.memory for cost, _ in pairs)
         yield Result(f"memory per stream, {many:,} streams", (peak - idle) / many / STREAM_BYTES, 1, "150 KB")
 
@@ -100,6 +106,14 @@ def _compare(name: str, pairs: Sequence[tuple[_Cost, _Cost]], budget: float, bas
     ours, other = pairs[-1]
     per_task = f"a task costs {ours.task_seconds * 1e3:.1f} ms against {other.task_seconds * 1e3:.1f} ms"
     return Result(name, ratio, budget, f"{baseline}, {other.event_seconds * 1e6:.0f} µs; {per_task}")
+
+
+def _compare_delay(name: str, pairs: Sequence[tuple[_Cost, _Cost]]) -> Result:
+    # The proxy's delay is mostly scheduling noise, so it is subtracted. A ratio to it would be noise too.
+    added = statistics.median(ours.delay_seconds - proxy.delay_seconds for ours, proxy in pairs)
+    direct = statistics.median(proxy.delay_seconds for _, proxy in pairs)
+    baseline = f"{DELAY_SECONDS * 1e3:.0f} ms more than a pass-through proxy's {direct * 1e3:.0f} ms"
+    return Result(name, added / DELAY_SECONDS, 1, baseline)
 
 
 @contextmanager
@@ -113,6 +127,13 @@ def _start(*arguments: str) -> Iterator[_Process]:
 async def _measure(
     server: _Process, source: _Process, tenants: Sequence[str], rate: int, events: int
 ) -> _Cost:
+    delays: list[float] = []
+
+    async def read_text(call: Any) -> None:
+        for _ in range(events):
+            event = await call.read()
+            delays.append(time.monotonic() - float(event.artifact_update.artifact.parts[0].text))
+
     async def read(call: Any, count: int, state: int) -> None:
         for _ in range(count):
             event = await call.read()
@@ -134,10 +155,12 @@ async def _measure(
         await asyncio.gather(*(read(call, 2, a2a.TASK_STATE_WORKING) for call in calls))
         opened = server.cpu_seconds()
         await control.unary_unary(NEXT_PHASE)(b"")
-        await asyncio.gather(*(read(call, events, a2a.TASK_STATE_UNSPECIFIED) for call in calls))
+        await asyncio.gather(*map(read_text, calls))
         streaming, memory = server.cpu_seconds() - opened, server.memory()
         await control.unary_unary(NEXT_PHASE)(b"")
         await asyncio.gather(*(read(call, 1, a2a.TASK_STATE_COMPLETED) for call in calls))
         await asyncio.gather(*(call.read() for call in calls))
         rest = server.cpu_seconds() - started - streaming
-    return _Cost(streaming / len(calls) / events, rest / len(calls), memory)
+    return _Cost(
+        streaming / len(calls) / events, rest / len(calls), memory, statistics.quantiles(delays, n=20)[-1]
+    )

@@ -16,6 +16,7 @@ from unittest.mock import patch
 import grpc
 from a2a.types import a2a_pb2 as a2a
 
+from kagent_apply.cli.main import GC_THRESHOLDS
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.protocol import ActorClient, set_event_number, status_event, text_event
 
@@ -54,7 +55,8 @@ async def source() -> list[Any]:
         end, first = phase, time.monotonic() + random.random() / rate
         for index in range(count):
             await asyncio.sleep(first + index / rate - time.monotonic())
-            yield text_event(*ids, "x" * 80, append=index > 0)
+            # The text is the time of sending. On Linux, all processes share this clock.
+            yield text_event(*ids, f"{time.monotonic():80.6f}", append=index > 0)
         await end.wait()
         yield status_event(*ids, a2a.TASK_STATE_COMPLETED)
 
@@ -112,7 +114,6 @@ def gateway(address: str, repository: str, state: str) -> None:
     from kagent_apply.backends.local.driver import LocalDriver
 
     settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
-    gc.set_threshold(20_000)  # as in the `kagent-apply` command
     with patch.object(LocalDriver, "wake", lambda *_: (Route(address), False)), serve(settings) as server:
         print(server.address, flush=True)
         sys.stdin.read()
@@ -128,6 +129,7 @@ async def _serve(role: Any, arguments: list[str]) -> None:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(*GC_THRESHOLDS)  # for the baselines too
     if sys.argv[1] == "gateway":
         gateway(*sys.argv[2:])
     else:

@@ -23,16 +23,18 @@ RENDER_BUDGET = 1.5
 ZEROS = "0" * 64
 AGENT = """\
 ---
-apiVersion: kagent.dev/v1alpha2
-kind: AgentTemplate
-metadata: {{namespace: team, name: {name}, labels: {{example.com/runtime: python}}}}
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata: {{namespace: team, name: {name}}}
 spec:
-  modelConfig: {{name: default-model}}
-  systemPrompt: Help.
-  harnesses: {{include: [{{name: python-runtime}}]}}
-  plugins:
-  - source: {{git: {{url: "{url}", commit: "{at}"}}}}
-    skills: [{name}]
+  harnessRef: {{name: python-runtime}}
+  template:
+    inline:
+      modelConfig: {{name: default-model}}
+      systemPrompt: Help.
+      plugins:
+      - source: {{git: {{url: "{url}", commit: "{at}"}}}}
+        skills: [{name}]
 """
 
 
@@ -55,7 +57,7 @@ class Plugins:
         for directory in (root, cache):
             shutil.rmtree(directory, ignore_errors=True)
         root.mkdir()
-        (root / "kagent-render.yaml").write_text(CONFIG.format(zeros=ZEROS))
+        (root / "kagent-render.yaml").write_text(CONFIG)
         agents = (
             AGENT.format(name=name, url=f"{self.url}/{name}", at=at) for name, at in self.commits.items()
         )

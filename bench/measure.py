@@ -51,8 +51,6 @@ class Size:
     factor: int = 10
     rounds: int = 7
     plugins: int = 50
-    v1: bool = False
-    """Whether generated repositories use the APIs of kagent 1.0 and Substrate 1.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +111,11 @@ def run(*command: str, status: int = 0, environment: Mapping[str, str] | None = 
 def _environment() -> dict[str, str]:
     """Return the environment with bytecode caching enabled, as for an installed program."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+
+
+def collector_script(thresholds: tuple[int, ...]) -> str:
+    """Return Python code that gives a baseline the garbage collector settings of one of our commands."""
+    return f"import atexit, gc\ngc.set_threshold(*{thresholds})\natexit.register(gc.freeze)\n"
 
 
 def capture_output(*command: str) -> str:

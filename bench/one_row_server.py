@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import grpc
 
 from bench.instance_store import create
+from kagent_apply.cli.main import GC_THRESHOLDS
 from kagent_apply.model.instance import Permission, Share
 from kagent_apply.store.sql import open_store
 
@@ -64,4 +66,5 @@ def _share(instance: Instance) -> Share:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(*GC_THRESHOLDS)
     main(sys.argv[1])

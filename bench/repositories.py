@@ -2,80 +2,16 @@
 
 from __future__ import annotations
 
-import textwrap
 from pathlib import Path
 
 CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
-  target: ate.dev/v1alpha1
-  substrate:
-    workerPool: shared-pool
-    snapshotLocation: s3://agent-snapshots/bench
-    pauseImage: registry.example.com/pause@sha256:{zeros}
-"""
-
-HARNESS = """\
-apiVersion: kagent.dev/v1alpha2
-kind: Harness
-metadata:
-  namespace: {namespace}
-  name: python-runtime
-spec:
-  python: {{}}
-  workload:
-    image: registry.example.com/agent-runtime@sha256:{zeros}
-  allowedAgentTemplates:
-    selector:
-      matchLabels:
-        example.com/runtime: python
----
-apiVersion: kagent.dev/v1alpha2
-kind: ModelConfig
-metadata:
-  namespace: {namespace}
-  name: default-model
-spec:
-  provider: OpenAI
-  model: gpt-5-mini
-  apiKeySecret: model-credentials
-  apiKeySecretKey: token
-"""
-
-TEMPLATE = """\
-# Owned by the operations team; see the handbook before you change it.
-apiVersion: kagent.dev/v1alpha2
-kind: AgentTemplate
-metadata:
-  namespace: {namespace}
-  name: agent-{number:05}
-  labels:
-    example.com/runtime: python
-    example.com/purpose: incident
-spec:
-  description: Investigates the part {number} of an incident.
-  modelConfig:
-    name: default-model
-  systemPrompt: |
-    You look into part {number} of an incident.
-    Read the evidence that you are given before you conclude anything from it.
-    Say what you know, what you do not know, and what would settle it.
-    Never touch a system that you were not asked about.
-    Answer with a finding, its evidence, and how sure you are of it.
-  harnesses:
-    include:
-    - name: python-runtime
-"""
-
-V1_CONFIG = """\
-apiVersion: render.kagent.dev/v1alpha1
-kind: RenderConfig
-spec:
   target: ateapi/v1
 """
 
-V1_HARNESS = """\
+HARNESS = """\
 apiVersion: api.kagent.dev/v1alpha3
 kind: Harness
 metadata: {{namespace: {namespace}, name: python-runtime}}
@@ -93,7 +29,7 @@ metadata: {{namespace: {namespace}, name: default-model}}
 spec: {{provider: OpenAI, model: gpt-5-mini, apiKeySecret: model-credentials, apiKeySecretKey: token}}
 """
 
-V1_AGENT = """\
+AGENT = """\
 # Owned by the operations team; see the handbook before you change it.
 apiVersion: api.kagent.dev/v1alpha3
 kind: Agent
@@ -107,7 +43,16 @@ spec:
     name: python-runtime
   template:
     inline:
-""" + textwrap.indent(TEMPLATE[TEMPLATE.index("  description:") : TEMPLATE.index("  harnesses:")], "    ")
+      description: Investigates the part {number} of an incident.
+      modelConfig:
+        name: default-model
+      systemPrompt: |
+        You look into part {number} of an incident.
+        Read the evidence that you are given before you conclude anything from it.
+        Say what you know, what you do not know, and what would settle it.
+        Never touch a system that you were not asked about.
+        Answer with a finding, its evidence, and how sure you are of it.
+"""
 
 PLATFORM_CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
@@ -202,21 +147,17 @@ def write_gateways(directory: Path, rendered: Path, agents: int) -> Path:
     return directory
 
 
-def write_repository(root: Path, templates: int, per_namespace: int = 250, *, v1: bool = False) -> Path:
-    """Write `templates` agents, one file each, in namespaces of `per_namespace`.
-
-    With `v1`, they are kagent 1.0 Agents for Substrate 1.0.
-    """
-    config, harness, agent = (V1_CONFIG, V1_HARNESS, V1_AGENT) if v1 else (CONFIG, HARNESS, TEMPLATE)
+def write_repository(root: Path, templates: int, per_namespace: int = 250) -> Path:
+    """Write `templates` kagent 1.0 Agents, one file each, in namespaces of `per_namespace`."""
     zeros = "0" * 64
     root.mkdir(parents=True, exist_ok=True)
-    (root / "kagent-render.yaml").write_text(config.format(zeros=zeros))
+    (root / "kagent-render.yaml").write_text(CONFIG)
     for number in range(templates):
         namespace = f"team-{number // per_namespace:03}"
         directory = root / namespace
         if number % per_namespace == 0:
             directory.mkdir(exist_ok=True)
-            (directory / "runtime.yaml").write_text(harness.format(namespace=namespace, zeros=zeros))
-        text = agent.format(namespace=namespace, number=number)
+            (directory / "runtime.yaml").write_text(HARNESS.format(namespace=namespace, zeros=zeros))
+        text = AGENT.format(namespace=namespace, number=number)
         (directory / f"agent-{number:05}.yaml").write_text(text)
     return root

@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import json
 import tempfile
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,6 +26,7 @@ from bench.measure import (
     SERVICE_PROGRAM,
     Result,
     alternate,
+    collector_script,
     kustomize_command,
     ratio_result,
     run,
@@ -36,6 +36,8 @@ from bench.review import flux_review
 from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
+from kagent_apply.cli.main import GC_THRESHOLDS as APPLY_GC_THRESHOLDS
+from kagent_render.cli.main import GC_THRESHOLDS as RENDER_GC_THRESHOLDS
 from tests.api_server import ApiServer
 
 if TYPE_CHECKING:
@@ -46,10 +48,13 @@ if TYPE_CHECKING:
 
 def version(_: Path, size: Size) -> Iterator[Result]:
     """Measure the startup time of both programs."""
-    for name, command in {"kagent-render": [PROGRAM], "kagent-apply": SERVICE_PROGRAM}.items():
+    for name, command, thresholds in (
+        ("kagent-render", [PROGRAM], RENDER_GC_THRESHOLDS),
+        ("kagent-apply", SERVICE_PROGRAM, APPLY_GC_THRESHOLDS),
+    ):
         ratio = alternate(
             partial(_seconds, *command, "--version"),
-            partial(_seconds, PYTHON, "-c", "import click"),
+            partial(_seconds, PYTHON, "-c", "import click\n" + collector_script(thresholds)),
             3 * size.rounds,
         )
         yield ratio_result(f"{name} --version", ratio, 1.5, 'python -c "import click"')
@@ -61,7 +66,7 @@ def _seconds(*command: str) -> float:
 
 def check(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `check` with a warm cache, with no change and with one edited file."""
-    repository = make_repository(directory, size.templates, v1=size.v1)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
     edits = _rotate_edits(repository)
@@ -90,7 +95,7 @@ def _rotate_edits(repository: Repository) -> Iterator[None]:
 
 def diff(directory: Path, size: Size) -> Iterator[Result]:
     """Compare `diff` with `check` after one file was edited."""
-    repository = make_repository(directory, size.templates, v1=size.v1)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
     edits = _rotate_edits(repository)
@@ -109,8 +114,8 @@ def diff(directory: Path, size: Size) -> Iterator[Result]:
 
 def render(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `render` with no cache and no existing output."""
-    repository = make_repository(directory, size.templates, v1=size.v1)
-    rendered = make_repository(directory, size.templates, "rendered", v1=size.v1)
+    repository = make_repository(directory, size.templates)
+    rendered = make_repository(directory, size.templates, "rendered")
     rendered.kagent("render")
 
     def render_cold() -> float:
@@ -166,7 +171,9 @@ def overlays(directory: Path, size: Size) -> Iterator[Result]:
         return repository.kagent("check").seconds
 
     ratio = alternate(
-        check_edited, lambda: sum(_seconds(*kustomize_command(), str(it)) for it in targets), size.rounds
+        check_edited,
+        lambda: sum(_seconds(*kustomize_command(), str(target)) for target in targets),
+        size.rounds,
     )
     yield ratio_result(f"check {size.templates:,} with four overlays, warm", ratio, 0.5, "kustomize build")
 
@@ -192,8 +199,8 @@ def plugins(directory: Path, size: Size) -> Iterator[Result]:
 
 def growth(directory: Path, size: Size) -> Iterator[Result]:
     """Measure how the time and memory of `render` and `check` grow with the repository."""
-    few = make_repository(directory, size.templates, v1=size.v1)
-    many = make_repository(directory, size.templates * size.factor, v1=size.v1)
+    few = make_repository(directory, size.templates)
+    many = make_repository(directory, size.templates * size.factor)
     for command in ("render", "check"):
         small, large = few.kagent(command), many.kagent(command)
         label = f"{command} {many.templates:,}"
@@ -226,14 +233,14 @@ def git(directory: Path, size: Size) -> Iterator[Result]:
 
 def revisions(directory: Path, size: Size) -> Iterator[Result]:
     """Measure the first load of the revision index and an incremental update."""
-    repository = make_repository(directory, size.templates, v1=size.v1)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     yield from _revisions("index", repository, committed_revisions.git_source(repository), directory, size)
 
 
 def cluster(directory: Path, size: Size) -> Iterator[Result]:
     """Repeat `revisions` with objects in a real kube-apiserver, as `serve --cluster` reads them."""
-    repository = make_repository(directory, size.templates, v1=True)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     with ApiServer() as server:
         source = committed_revisions.cluster_source(repository, server)
@@ -243,12 +250,13 @@ def cluster(directory: Path, size: Size) -> Iterator[Result]:
 def _revisions(
     name: str, repository: Repository, source: committed_revisions.Source, directory: Path, size: Size
 ) -> Iterator[Result]:
+    baseline = repository.time_actor_templates()
     for label, timer, budget in (
         ("first", committed_revisions.first_load, committed_revisions.FIRST_BUDGET),
         ("one changed", committed_revisions.poll_after_one_change, committed_revisions.POLL_BUDGET),
     ):
         subject = timer(repository, source, directory)
-        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
+        ratio = alternate(subject, baseline, size.rounds)
         yield ratio_result(
             f"{name} of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
         )
@@ -282,13 +290,6 @@ def _store(directory: Path, size: Size) -> Iterator[Result]:
     yield Result(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
 
 
-def agents(directory: Path, size: Size) -> Iterator[Result]:
-    """Repeat the repository benchmarks with kagent 1.0 Agents, against the same budgets."""
-    for benchmark in (check, diff, render, revisions, growth):
-        for result in benchmark(directory / benchmark.__name__, replace(size, v1=True)):
-            yield replace(result, name=f"1.0: {result.name}")
-
-
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "version": version,
     "check": check,
@@ -304,7 +305,6 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "git": git,
     "revisions": revisions,
     "cluster": cluster,
-    "agents": agents,
     "store": store,
     "run": first_reply,
     "test": fifty_cases,

@@ -40,10 +40,6 @@ class Repository:
         environment = {"XDG_CACHE_HOME": str(self.cache)}
         return run(PROGRAM, "diff", "--offline", "--path", str(self.root), environment=environment)
 
-    def kustomize(self) -> ProcessUsage:
-        """Run `kubectl kustomize` over the output."""
-        return run(KUBECTL, "kustomize", str(self.root / "rendered"))
-
     def time_actor_templates(self) -> Callable[[], float]:
         """Return a timer that runs `kubectl kustomize` over a copy of the output that lists no locks."""
         copy = shutil.copytree(self.root / "rendered", self.root.parent / "actor-templates")
@@ -78,10 +74,10 @@ def temporary_directory() -> Iterator[Path]:
         yield Path(directory)
 
 
-def make_repository(directory: Path, templates: int, name: str = "", *, v1: bool = False) -> Repository:
-    """Generate an unrendered repository of AgentTemplates or, with `v1`, of kagent 1.0 Agents."""
+def make_repository(directory: Path, templates: int, name: str = "") -> Repository:
+    """Generate an unrendered repository of kagent 1.0 Agents."""
     parent = directory / (name or f"agents-{templates}")
-    return Repository(write_repository(parent / "repository", templates, v1=v1), parent / "cache", templates)
+    return Repository(write_repository(parent / "repository", templates), parent / "cache", templates)
 
 
 def make_platform_repository(directory: Path, agents: int, name: str) -> Repository:

@@ -102,9 +102,13 @@ def program() -> None:
     """  # noqa: D301
 
 
+GC_THRESHOLDS = (20_000,)
+"""With the default of 700, garbage collections take a tenth of the startup time."""
+
+
 def main() -> None:
     """Run the command line and exit."""
-    gc.set_threshold(20_000)  # With the default of 700, collections take a tenth of the startup time.
+    gc.set_threshold(*GC_THRESHOLDS)
     atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     # Pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"

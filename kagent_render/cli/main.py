@@ -63,10 +63,13 @@ def program() -> None:
     """
 
 
+GC_THRESHOLDS = (500_000, 2, 20)
+
+
 def main() -> None:
     """Run the command line and exit."""
     # Most objects live until the process exits, so frequent garbage collection only wastes time.
-    gc.set_threshold(500_000, 2, 20)
+    gc.set_threshold(*GC_THRESHOLDS)
     atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     # Installed pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"

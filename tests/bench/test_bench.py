@@ -15,7 +15,7 @@ pytestmark = pytest.mark.process
 @pytest.mark.parametrize("row", ["render", "yaml", "store"])
 def test_benchmark_prints_a_result(row: str, capsys: pytest.CaptureFixture[str]) -> None:
     main([row, "--templates", "2", "--factor", "2", "--rounds", "1", "--plugins", "2"])
-    lines = capsys.readouterr().out.splitlines()[2:]
+    lines = capsys.readouterr().out.splitlines()[2:-1]
     assert lines
     assert all(line.split("(")[0].rstrip().endswith(("ok", "MISSED")) for line in lines)
 
