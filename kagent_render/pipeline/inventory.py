@@ -104,7 +104,8 @@ class RepositoryView:
             else selected
         )
         files = self._top.files if options.stdin is None else MemoryFiles({"stdin.yaml": options.stdin})
-        listing = files.files(hidden=True, without=(".git",))
+        checkout = Checkout(files)
+        listing = checkout.listing
         self._ignored = self._list_ignored(files)
         directories = (
             posixpath.join(self._top.repo_path, path).rstrip("/") for path in roots_among(listing.paths)
@@ -119,7 +120,6 @@ class RepositoryView:
         settings = next((root.config.oci for root in self._trusted.values() if root.config), OciConfig())
         self._charts: ChartStore = base._charts if base else ChartStore(builds, options, settings, progress)
 
-        checkout = Checkout(files)
         checkout.builds = builds
         checkout.parsed = base.inventory.checkout.parsed if base else {}
         for path, root in self._projects.items():

@@ -39,13 +39,13 @@ class DeployedFiles:
 
     def entries(self, directory: str) -> list[str]:
         """List all paths in `directory`. If it is inside a symlink or submodule, list only that entry."""
-        listing = self.reader.files(directory, hidden=True)
-        paths = [
-            *listing.paths,
-            *(entry.path for entry in listing.skipped),
-            *(error.path for error in listing.unreadable),
-        ]
-        return paths or [entry.path for entry in self.skipped if f"{directory}/".startswith(f"{entry.path}/")]
+        listing, prefix = self._listing, f"{directory}/"
+        unreadable = [error.path for error in listing.unreadable]
+        paths = [*listing.paths, *(entry.path for entry in listing.skipped), *unreadable]
+        if inside := [path for path in paths if path.startswith(prefix)]:
+            return inside
+        opaque = [*(entry.path for entry in self.skipped), *unreadable]
+        return [path for path in opaque if prefix.startswith(f"{path}/")]
 
     def read(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is not a readable regular file."""

@@ -126,7 +126,7 @@ class RootSnapshot:
     Attributes:
         root_subject: The project's own configuration and errors.
         subjects: Its agents and PlatformAgents.
-        run: The compiler's result, or None if the configuration is invalid.
+        compilation: The compiler's result, or None if the configuration is invalid.
     """
 
     root: Root
@@ -272,12 +272,12 @@ class _SubjectLoader:
     """
 
     def __init__(self, compilation: Compilation, output: OutputReader) -> None:
-        self._run = compilation
+        self._compilation = compilation
         self._locks = CommittedLocks(output)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
         """Return every agent and PlatformAgent, even if it failed to compile or only its lock remains."""
-        compilation = self._run
+        compilation = self._compilation
         places = _find_places(compilation)
         declared = {
             agent.owner: dataclasses.replace(
@@ -289,7 +289,7 @@ class _SubjectLoader:
         return {**declared, **kept, **{owner: self._load_orphan(owner) for owner in self._orphans()}}
 
     def _orphans(self) -> Iterator[Owner]:
-        for path in self._run.drift.comparison.orphaned:
+        for path in self._compilation.drift.comparison.orphaned:
             location = classify_path(path)
             if location is not None and location.role is FileRole.LOCK and location.owner is not None:
                 yield location.owner
@@ -297,9 +297,9 @@ class _SubjectLoader:
     def _load_agent(self, agent: AgentResult) -> SubjectSnapshot:
         if agent.build_lock is None:
             return self._load_failed(agent.owner, agent.diagnostics, blocked=agent.outcome.blocked)
-        compiled, preparation = agent.outcome.compiled, self._run.preparation
+        compiled, preparation = agent.outcome.compiled, self._compilation.preparation
         lock: Callable[[], Any] = cache(agent.build_lock)
-        diagnostics = self._run.drift.by_owner[agent.owner]
+        diagnostics = self._compilation.drift.by_owner[agent.owner]
         describe = partial(
             SubjectSnapshot, classify_lock(diagnostics), _error_messages(diagnostics), agent.files
         )

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.common.fs import MAX_READ_BYTES, Reader, ReadError
+from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -73,6 +73,7 @@ class Checkout:
         self.parsed: dict[tuple[str, bytes], list[Document]] = {}
         self._project = project
         self._repository = repository or project
+        self._listings: dict[tuple[bool, str], Listing] = {}
         self._small_files: dict[str, bytes] = {}
         self._documents: dict[str, list[Document]] = {}
 
@@ -132,7 +133,7 @@ class Checkout:
         """List the regular files below a directory, including hidden ones."""
         reader, inner = self._locate(directory)
         prefix = self.root if is_within(directory, self.root) else ""
-        listing = reader.files(inner, hidden=True, without=(".git",))
+        listing = self._list_directory(reader, inner)
         return [posixpath.join(prefix, path) for path in listing.paths]
 
     def links(self, directory: str) -> list[str]:
@@ -146,10 +147,14 @@ class Checkout:
                 return resolve_path(posixpath.dirname(link), self._links[link] + path[len(link) :])
         return None
 
+    @property
+    def listing(self) -> Listing:
+        """Every entry of the repository, including hidden ones."""
+        return self._list_directory(self._repository, "")
+
     @cached_property
     def _links(self) -> dict[str, str]:
-        skipped = self._repository.files(hidden=True, without=(".git",)).skipped
-        return {entry.path: entry.target for entry in skipped if entry.target}
+        return {entry.path: entry.target for entry in self.listing.skipped if entry.target}
 
     def documents(self, path: str) -> list[Document]:
         """Return the YAML mappings in a file, or none if the file is unreadable or invalid."""
@@ -178,6 +183,12 @@ class Checkout:
         return next(
             (chart for chart in charts for name in markers if self.exists(posixpath.join(chart, name))), None
         )
+
+    def _list_directory(self, reader: Reader, directory: str) -> Listing:
+        key = reader is self._project, directory
+        if key not in self._listings:
+            self._listings[key] = reader.files(directory, hidden=True, without=(".git",))
+        return self._listings[key]
 
     def _locate(self, path: str) -> tuple[Reader, str]:
         if is_within(path, self.root):

@@ -56,6 +56,7 @@ _SPLIT_INDEX_HINT: Final = (
 )
 """The error message for a Git index that is corrupt or in a format that dulwich does not support."""
 
+_MAX_KEPT_BYTES: Final = 16 * 1024
 _SUBMODULE_MODE: Final = 0o160000
 _PLAIN_INDEX_HEADER: Final = b"DIRC\0\0\0\2"
 
@@ -346,6 +347,7 @@ class GitRevision:
         commit = resolve_commit(self._repository, revision)
         self.commit = commit.id.decode("ascii")
         self._root: str = commit.tree.decode("ascii")
+        self._small_files: dict[str, bytes] = {}
         self._trees = {"": _read_tree(self._repository, "", (stat.S_IFDIR, commit.tree, self._repository))}
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
@@ -379,7 +381,12 @@ class GitRevision:
         entry = self._entry(path)
         if entry is None or not stat.S_ISREG(entry[0]):
             raise ReadError(path, "does not exist")
-        return check_size(path, _read_blob(path, entry), limit)
+        data = self._small_files.get(path) or _read_blob(path, entry)
+        if (
+            len(data) <= _MAX_KEPT_BYTES
+        ):  # A review reads each manifest for its project and for the inventory.
+            self._small_files[path] = data
+        return check_size(path, data, limit)
 
     def exists(self, path: str) -> bool:
         """Return whether `path` is a regular file."""
