@@ -14,7 +14,7 @@ from typing import Any, Final
 import yaml
 
 import kagent_render
-from kagent_apply.backends.substrate.templates import template_variables
+from kagent_apply.backends.local.commands import read_container
 from kagent_apply.conformance.model import ScriptedModel
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName
@@ -66,7 +66,7 @@ def render_agents(
         member = next(
             member for member in prepare_revision(name, plan.revision(pair)).members if not member.path
         )
-        environment = template_variables(member) | {
+        environment = dict(read_container(member.manifest).environment) | {
             credential.env: SECRET for credential in member.credentials
         }
         environment["KAGENT_TOOLS_URL"] = urls["dedicated"].partition("/mcp/")[0]
@@ -84,20 +84,19 @@ def _agents(adapter: str) -> list[dict[str, Any]]:
     reviewer = _sub_agent("reviewer", "child", "Dedicated")
     schema = {"type": "object", "properties": {"replicas": {"type": "integer"}}, "required": ["replicas"]}
     return [
-        _template("plain"),
-        _template("skills"),
-        _template("http", _mcp("http", "get_pods")),
-        _template("sse", _mcp("sse", "get_pods")),
+        _v1_agent("plain"),
+        _v1_agent("skills"),
+        _v1_agent("http", tools=[_mcp("http", "get_pods")]),
+        _v1_agent("sse", tools=[_mcp("sse", "get_pods")]),
+        _v1_agent("approval", tools=[_mcp("http", "delete_pod", requireApproval=True)]),
+        _v1_agent("output", outputSchema=schema),
+        *([_v1_agent("compaction", "compacting")] if adapter == "python" else []),
+        # The trees use `kagent.dev`, because kagent 1.0 has no Dedicated agents.
         _template("dedicated", reviewer),
         _template("shared", _sub_agent("researcher", "child", "Shared")),
         _template("team", _mcp("http", "get_pods"), reviewer, _sub_agent("researcher", "expert", "Shared")),
         _template("child", prompt=CHILD_PROMPT),
         _template("expert", _mcp("http", "get_logs"), prompt=CHILD_PROMPT, model=CHILD_MODEL),
-        # Approvals and output schemas need the 1.0 API. The templates above use `kagent.dev`, because 1.0
-        # has no Dedicated agents.
-        _v1_agent("approval", tools=[_mcp("http", "delete_pod", requireApproval=True)]),
-        _v1_agent("output", outputSchema=schema),
-        *([_v1_agent("compaction", "compacting")] if adapter == "python" else []),
     ]
 
 
@@ -144,12 +143,11 @@ def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str])
 
 def _write_project(root: Path, adapter: str, objects: list[dict[str, Any]]) -> None:
     config = {
-        "target": "ate.dev/v1alpha1",
+        "target": "ateapi/v1",
         "capabilities": ["record.yaml"],
         "substrate": {
             "workerPool": "unused",
             "snapshotLocation": "s3://unused/unused",
-            "pauseImage": f"registry.example.com/pause@{_DIGEST}",
         },
     }
     # This record lets every feature compile, whatever the runtime's own record declares.
@@ -166,7 +164,8 @@ def _write_project(root: Path, adapter: str, objects: list[dict[str, Any]]) -> N
         "record.yaml": json.dumps(
             {**api, "kind": "CapabilityRecord", "metadata": {"name": "untested"}, "spec": record}
         ),
-        "agents.yaml": yaml.safe_dump_all(objects),
+        # Substrate's egress rules cannot name an IP address.
+        "agents.yaml": yaml.safe_dump_all(objects).replace("//127.0.0.1:", "//localhost:"),
         f"{SKILL}/SKILL.md": f"---\nname: {SKILL}\ndescription: How to restart a node.\n---\n{SKILL_TEXT}\n",
     }
     (root / SKILL).mkdir(parents=True)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
-from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_apply.backends.local.commands import read_container
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
 
 Secrets = Mapping[tuple[str, str], str]
 """Maps (Secret name, key) to a value."""
@@ -19,15 +20,15 @@ UNKNOWN = "some-secret"
 def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]]:
     """Return the environment of each rendered boundary, keyed by KAGENT_NAME."""
     found = {}
-    for path in sorted(root.glob("rendered/*/*/*/actortemplates/*.yaml")):
-        (container,) = read_yaml(path.read_bytes())[0].value["spec"]["containers"]
-        env = {entry["name"]: _value(entry, secrets) for entry in container["env"]}
-        found[env["KAGENT_NAME"]] = env
+    for path in sorted(root.glob("rendered/*/*/*/revision.lock.yaml")):
+        lock = read_lock(path.read_bytes(), path.name)
+        assert isinstance(lock, Lock)
+        for boundary in lock.boundaries:
+            env = dict(read_container((path.parent / boundary.manifest).read_bytes()).environment)
+            # No egress gateway adds the credentials here, so they replace their placeholders.
+            for credential in lock.credentials:
+                if credential.boundary == boundary.path:
+                    assert credential.env in env
+                    env[credential.env] = secrets.get((credential.name, credential.key), UNKNOWN)
+            found[env["KAGENT_NAME"]] = env
     return found
-
-
-def _value(entry: Mapping[str, Any], secrets: Secrets) -> str:
-    if "valueFrom" not in entry:
-        return str(entry["value"])
-    reference = entry["valueFrom"]["secretKeyRef"]
-    return secrets.get((reference["name"], reference["key"]), UNKNOWN)

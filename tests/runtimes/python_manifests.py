@@ -118,7 +118,10 @@ def render(root: Path, *manifests: str, variant: str = "python", allow_everythin
         (root / "record.yaml").write_text(_OTHER_RUNTIME)
         config += "  capabilities: [record.yaml]\n"
     (root / "kagent-render.yaml").write_text(config)
-    (root / "agents.yaml").write_text(harness(variant) + "".join(manifests))
+    text = "".join(manifests).replace(
+        "//127.0.0.1", "//localhost"
+    )  # An egress rule cannot name an IP address.
+    (root / "agents.yaml").write_text(harness(variant) + text)
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
     return root

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 _ZEROS = "0" * 64
-CONFIG = f"""\
+CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   substrate:
     workerPool: pool
     snapshotLocation: s3://snapshots/team
-    pauseImage: registry.example.com/pause@sha256:{_ZEROS}
 """
 _HARNESS = f"""\
 apiVersion: kagent.dev/v1alpha2

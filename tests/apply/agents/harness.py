@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,7 +21,8 @@ from tests.support import REPOSITORY
 
 TIMEOUT = 120.0
 API_KEY = "sk-test-5f2c9d1e7b"
-_EXAMPLE = REPOSITORY / "examples" / "incident"
+_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+_V1 = "api.kagent.dev/v1alpha3"
 
 
 def manifest(kind: str, name: str, **spec: Any) -> dict[str, Any]:
@@ -29,11 +30,23 @@ def manifest(kind: str, name: str, **spec: Any) -> dict[str, Any]:
     return {"apiVersion": "kagent.dev/v1alpha2", "kind": kind, "metadata": metadata, "spec": spec}
 
 
+def agent(name: str, *tools: dict[str, Any], skill: bool = False) -> dict[str, Any]:
+    """Build a kagent 1.0 Agent."""
+    inline = {"inline": _template_spec(name, tools, skill)}
+    return manifest("Agent", name, harnessRef={"name": HARNESS}, template=inline) | {"apiVersion": _V1}
+
+
 def template(name: str, *tools: dict[str, Any], skill: bool = False) -> dict[str, Any]:
+    """Build an AgentTemplate of the proposal's API, the only one that has Dedicated sub-agents."""
+    spec = _template_spec(name, tools, skill)
+    return manifest("AgentTemplate", name, harnesses={"include": [{"name": HARNESS}]}, **spec)
+
+
+def _template_spec(name: str, tools: Sequence[dict[str, Any]], skill: bool) -> dict[str, Any]:
     spec = {"modelConfig": {"name": "model"}, "systemPrompt": f"You are the {name}.", "tools": list(tools)}
     if skill:
         spec["plugins"] = _example("incident-coordinator")["spec"]["plugins"]
-    return manifest("AgentTemplate", name, harnesses={"include": [{"name": HARNESS}]}, **spec)
+    return spec
 
 
 def binding(name: str, target: str, isolation: str = "Dedicated") -> dict[str, Any]:
@@ -49,13 +62,21 @@ def commit_agents(
     place: Path,
     model_url: str,
     *objects: dict[str, Any],
-    target: str = "ate.dev/v1alpha1",
     variant: str = "python",
     responses_api: bool = False,
 ) -> None:
     """Render `objects` into the repository `place/repo`, and write `place/secrets.yaml`."""
+    model_url = model_url.replace("127.0.0.1", "localhost")  # An egress rule cannot name an IP address.
     harness = _example("python-runtime")
-    harness["spec"][variant] = harness["spec"].pop("python")
+    if any(value["kind"] == "Agent" for value in objects):
+        harness["apiVersion"] = _V1
+        harness["spec"] = {
+            "kagent" if variant == "python" else variant: {},
+            "workload": harness["spec"]["workload"],
+            "substrate": {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://a/team"}},
+        }
+    else:
+        harness["spec"][variant] = harness["spec"].pop("python")
     # If these were applied, the runtime would fail to start or to reach the model.
     harness["spec"]["env"] = [
         {"name": "PYTHONHOME", "value": "/nonexistent"},
@@ -74,11 +95,7 @@ def commit_agents(
     elif variant == "codex" or responses_api:
         model["spec"]["openAI"]["apiFormat"] = "responses"
     files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
-    config = yaml.safe_load((_EXAMPLE / "kagent-render.yaml").read_text())
-    if config["spec"]["target"] != target:
-        config["spec"]["target"] = target
-        del config["spec"]["substrate"]["pauseImage"]
-    files["kagent-render.yaml"] = yaml.safe_dump(config).encode()
+    files["kagent-render.yaml"] = (_EXAMPLE / "kagent-render.yaml").read_bytes()
     files["agents/agents.yaml"] = yaml.safe_dump_all([harness, model, *objects]).encode()
     root = place / "source"
     for path, data in files.items():

@@ -17,7 +17,7 @@ import pytest
 from kagent_apply import Client, RequestError, Settings, serve
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_runtime.protocol import NOTICES_KEY, reply_text
-from tests.apply.agents.harness import API_KEY, Chat, commit_agents, manifest, open_chat, template
+from tests.apply.agents.harness import API_KEY, Chat, agent, commit_agents, manifest, open_chat
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.ports import free_port
@@ -66,13 +66,12 @@ def place(tmp_path_factory: pytest.TempPathFactory, mcp_port: int) -> Iterator[P
     with scripted_model(_answer) as model:
         commit_agents(
             place,
-            model.url.replace("127.0.0.1", "localhost"),
-            template("solo", skill=True),
-            template("equipped", tool, skill=True),
+            model.url,
+            agent("solo", skill=True),
+            agent("equipped", tool, skill=True),
             manifest(
                 "RemoteMCPServer", "tickets", description="Tickets.", url=f"http://localhost:{mcp_port}/mcp"
             ),
-            target="ateapi/v1",
         )
         yield place
 

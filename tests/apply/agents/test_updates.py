@@ -48,12 +48,11 @@ def _commit(place: Path, model: str, pinned: str, other: str, *, is_new: bool) -
     write_pin(place / "source", *pins)
     commit_agents(
         place,
-        model.replace("127.0.0.1", "localhost"),
+        model,
         server("cluster", pinned),
         server("other", other),
         template("lead", lead, binding("helper", "helper"), skill=not is_new),
         template("helper", helper, skill=is_new),
-        target="ateapi/v1",
     )
 
 

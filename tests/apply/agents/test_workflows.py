@@ -12,7 +12,7 @@ import yaml
 
 from kagent_apply import Settings, serve
 from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_model
-from tests.apply.agents.harness import API_KEY, commit_agents, open_chat, template
+from tests.apply.agents.harness import API_KEY, agent, commit_agents, open_chat
 from tests.apply.revisions.harness import NAMESPACE
 from tests.cli.team import edit
 from tests.running import run
@@ -32,7 +32,7 @@ def _answer(request: ModelRequest) -> Reply:
 @pytest.fixture
 def repo(tmp_path: Path) -> Iterator[Path]:
     with scripted_model(_answer) as model:
-        commit_agents(tmp_path, model.url, template("solo", skill=True))
+        commit_agents(tmp_path, model.url, agent("solo", skill=True))
         directory = tmp_path / "source"
         git(directory, "init", "--quiet")
         git(directory, "config", "user.name", "Test")
@@ -113,7 +113,7 @@ def test_reload_gives_new_actors_the_rotated_secret(tmp_path: Path) -> None:
 
     secrets = tmp_path / "secrets.yaml"
     with scripted_model(lambda _: "Noted.") as model:
-        commit_agents(tmp_path, model.url, template("solo"))
+        commit_agents(tmp_path, model.url, agent("solo"))
         with serve(_settings(tmp_path / "repo")) as server:
             secrets.write_text(secrets.read_text().replace(API_KEY, "rotated-key"))
             assert key_of_a_new_actor() == f"Bearer {API_KEY}"

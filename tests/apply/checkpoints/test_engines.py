@@ -42,9 +42,8 @@ def test_fork_remembers_the_turns_before_its_checkpoint_and_shares_no_later_ones
         agents = template("lead", binding("worker", "worker")), template("worker")
         commit_agents(
             tmp_path,
-            model.url.replace("127.0.0.1", "localhost"),
+            model.url,
             *agents,
-            target="ateapi/v1",
             variant=variant,
         )
         settings = Settings(

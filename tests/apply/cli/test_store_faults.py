@@ -15,7 +15,7 @@ from kagent_apply.store.interface import StoreFullError
 from kagent_apply.store.sql import open_store
 from kagent_runtime.protocol import reply_text
 from tests import postgresql
-from tests.apply.agents.harness import commit_agents, template
+from tests.apply.agents.harness import agent, commit_agents
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, commit, running
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.support import find_program, skip_or_fail
@@ -53,7 +53,7 @@ def test_full_disk_is_named_and_recovers(tmp_path: Path) -> None:
     state = tmp_path / "state"
     flags = (f"--repo={tmp_path}/repo", f"--secrets={tmp_path}/secrets.yaml", "--state", str(state))
     with scripted_model(answer) as model:
-        commit_agents(tmp_path, model.url, template("plain"))
+        commit_agents(tmp_path, model.url, agent("plain"))
         with (
             running(tmp_path / "run", *flags, wrapper=_small_disk(state, "8m")) as server,
             Client(server.address) as client,

@@ -23,9 +23,9 @@ from tests.apply.revisions.harness import Upstream, edition, revision
 CONFIGURATIONS = [
     ("sqlite", "socket", "substrate-v1"),
     ("postgresql", "socket", "substrate-v1"),
-    ("sqlite", "embedded", "incident"),
+    ("sqlite", "embedded", "substrate-v1"),
 ]
-"""The store, Substrate connection and example. The v1alpha1 example needs the local backend."""
+"""The store, Substrate connection and example."""
 
 _CALLERS = 100
 

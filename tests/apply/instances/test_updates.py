@@ -20,7 +20,7 @@ from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import open_store
 from tests.apply.backends.local.processes import until
-from tests.running import EXAMPLE
+from tests.apply.cli.real_server import V1_EXAMPLE
 
 pytestmark = pytest.mark.server
 
@@ -29,7 +29,7 @@ _NAMESPACE, _HARNESS, _AGENT = "agent-team", "python-runtime", "incident-coordin
 
 @pytest.fixture(scope="module")
 def old() -> PreparedRevision:
-    return Workspace(EXAMPLE).revision(f"{_NAMESPACE}/{_HARNESS}/{_AGENT}")
+    return Workspace(V1_EXAMPLE).revision(f"{_NAMESPACE}/{_HARNESS}/{_AGENT}")
 
 
 @pytest.fixture(scope="module")

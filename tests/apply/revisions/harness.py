@@ -42,7 +42,7 @@ def lock_of(name: str) -> str:
 
 
 @functools.cache
-def edition(number: int, example: str = "incident") -> Mapping[str, bytes]:
+def edition(number: int, example: str = "substrate-v1") -> Mapping[str, bytes]:
     """Render an example with `number` in its prompts, so that each edition has distinct revisions."""
     with tempfile.TemporaryDirectory() as location:
         root = Path(location) / "agents"

@@ -139,12 +139,12 @@ def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
             return True
 
     upstream = MemoryRepository()
-    upstream.commit(edition(1))
+    upstream.commit(edition(1, "incident"))
     running = IndexHarness(upstream, tmp_path / "cache", SingleTarget()).refresh()
     assert running.serving(edition(1)) == dict.fromkeys(PAIRS)
     assert "takes no `ate.dev/v1alpha1`" in running.problem("researcher")
-    upstream.commit(edition(1, "substrate-v1"))
-    assert running.refresh().serving(edition(1, "substrate-v1")) == EVERY
+    upstream.commit(edition(1))
+    assert running.refresh().serving(edition(1)) == EVERY
 
 
 def fake_revision(number: int) -> PreparedRevision:
