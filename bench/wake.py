@@ -11,8 +11,9 @@ from pathlib import Path
 
 import kagent_render
 from bench.measure import PROGRAM, Result, Size, alternate, ratio_result, run
+from kagent_apply.backends.container import read_container
 from kagent_apply.backends.driver import ActorName
-from kagent_apply.backends.local.commands import Command, read_container
+from kagent_apply.backends.local.commands import Command
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.processes import ProcessRunner
 from kagent_apply.model.instance import AgentName

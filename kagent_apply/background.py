@@ -1,4 +1,4 @@
-"""Error reporting for background work, which has no caller to return an error to."""
+"""The clock and the error reporting of background work, which has no caller to return an error to."""
 
 from __future__ import annotations
 
@@ -42,3 +42,16 @@ class FailureLog:
         if isinstance(error, Exception):
             self.report(error)
         return isinstance(error, Exception)
+
+
+class SystemClock:
+    """The system's monotonic clock, including time spent in system sleep where supported."""
+
+    def now(self) -> float:
+        """Return the monotonic time in seconds."""
+        boot = getattr(time, "CLOCK_BOOTTIME", None)
+        return time.monotonic() if boot is None else time.clock_gettime(boot)
+
+    def wait(self, seconds: float) -> None:
+        """Sleep for `seconds`."""
+        time.sleep(seconds)

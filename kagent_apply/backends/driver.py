@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -99,10 +99,6 @@ class ActorDriver(Protocol):
         Do nothing if the actor is already gone or was replaced by another with the same name. Substrate 1.0
         also deletes a running actor. On older versions, that raises DriverUnavailableError.
         """
-        ...
-
-    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete an unused ActorTemplate if it exists."""
         ...
 
     def ping(self, timeout: float) -> None:
@@ -205,3 +201,16 @@ class ActorOwner(Protocol):
 
 DriverLookup = Callable[[str], ActorDriver]
 """Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""
+
+
+@runtime_checkable
+class TemplateStore(Protocol):
+    """A driver whose backend stores ActorTemplates itself. Both methods raise DriverError."""
+
+    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
+        """List the names of the ActorTemplates in an atespace."""
+        ...
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Delete an ActorTemplate if it exists."""
+        ...

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from kagent_apply.cli.workspace import ConsoleWorkspace
 from kagent_apply.errors import ConfigError
 from kagent_apply.preview.servers import McpOptions
-from kagent_apply.preview.workspace import Workspace
 from kagent_render.common.errors import RenderError
 
 if TYPE_CHECKING:
-    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.backends.backend import Endpoint
     from kagent_apply.preview.session import Session
 
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 class Development:
     """Implements the chat commands that need the working tree, such as `/reload`."""
 
-    workspace: Workspace
+    workspace: ConsoleWorkspace
     pair: str
     session: Session
     servers: Mapping[str, Endpoint | None]
@@ -54,23 +54,23 @@ class Development:
 
     def describe_tools(self, instance_id: str) -> Iterator[str]:
         """Yield lines that list the agent's tools, skills and sub-agents."""
-        from kagent_apply.backends.local.secrets import Secrets, read_secrets
+        from kagent_apply.backends.local.secrets import read_secrets
 
         self._compile()
-        secrets = read_secrets(self.secrets) if self.secrets else Secrets()
+        secrets = read_secrets(self.secrets)
         yield from self.workspace.describe_tools(self.pair, self.servers, secrets)
         if self.workspace.revision(self.pair).revision != self._revision_of(instance_id):
             yield "This list includes your edits. Type /reload to apply them."
 
     def save_test(self, instance_id: str, name: str) -> str:
         """Write the conversation as a test case, and return the file's path."""
-        from kagent_apply.backends.local.secrets import Secrets, read_secrets
+        from kagent_apply.backends.local.secrets import read_secrets
         from kagent_apply.testing.records import remove_secrets, save_case
 
         client, instance = self.session.client, (self.session.instance.namespace, instance_id)
         turns = [client.get_turn(*instance, task.id) for task in reversed(client.list_tasks(*instance).tasks)]
         completed = [turn for turn in turns if turn["state"] == "COMPLETED"]
-        secrets = read_secrets(self.secrets) if self.secrets else Secrets()
+        secrets = read_secrets(self.secrets)
         completed = remove_secrets(completed, secrets, self.mcp.credentials)
         return os.path.relpath(
             self.workspace.path

@@ -16,11 +16,11 @@ from kagent_apply.cli.conversations import converse, read_message
 from kagent_apply.cli.defaults import local_options, open_project, parse_assignments, with_defaults
 from kagent_apply.cli.development import Development
 from kagent_apply.cli.options import FORMATS, detect_screen
+from kagent_apply.cli.workspace import ConsoleWorkspace
 from kagent_apply.errors import ConfigError
 from kagent_apply.names import choose_agent, shorten_names
 from kagent_apply.preview.flags import LocalFlags
 from kagent_apply.preview.servers import McpOptions, check_names, open_replacements, suggest_replacement
-from kagent_apply.preview.workspace import Workspace
 from kagent_render.common.console import (
     Command,
     ExitCode,
@@ -76,7 +76,7 @@ def command(
     if re.search(r"[\s?]", agent):
         raise ConfigError("the argument is not an agent's name", "to send a message, use `-m MESSAGE`")
     directories = {name: Path(os.path.expanduser(directory)) for name, directory in skills.items()}  # noqa: PTH111 - cannot raise
-    workspace = Workspace(open_project(path).path, directories, color)
+    workspace = ConsoleWorkspace(open_project(path).path, directories, color)
     if workspace.report_errors(agent):
         raise click.exceptions.Exit(ExitCode.FINDINGS)
 
@@ -140,7 +140,7 @@ def command(
             click.echo(printable(f"To continue: {shlex.join(again)}"), err=True)
 
 
-def _print_warnings(workspace: Workspace, pair: str, mcp: McpOptions) -> None:
+def _print_warnings(workspace: ConsoleWorkspace, pair: str, mcp: McpOptions) -> None:
     workspace.report_warnings(pair)
     if (config := workspace.plan.report.root.config) and config.replaces_runtimes:
         note = "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes"

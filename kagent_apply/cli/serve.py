@@ -18,9 +18,9 @@ from kagent_apply.cli.defaults import local_options, open_project, with_defaults
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.preview.flags import LocalFlags
 from kagent_apply.preview.servers import McpOptions, check_names, open_replacements
+from kagent_apply.server.settings import ENV_PREFIX, ConfigFile, load_settings
 from kagent_apply.server.signals import SignalQueue, capture_signals
-from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, flag_name, load_settings
-from kagent_apply.settings.model import Settings, select_project, state_directory
+from kagent_apply.settings.model import Settings, flag_name, select_project, state_directory
 from kagent_render.common.console import (
     Command,
     Decorator,
@@ -141,15 +141,18 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
 def _load_settings(
     config: Path | None, local: LocalFlags, flags: dict[str, Any]
 ) -> tuple[Settings, McpOptions]:
+    from kagent_apply.backends.registry import check_options, select_backend
+
     flags |= {name: getattr(local, name) for name in _LOCAL_SETTINGS}
     path = config or os.environ.get(f"{ENV_PREFIX}CONFIG")
     settings, warnings = load_settings(flags, os.environ, _read_config_file(Path(path)) if path else None)
     for warning in warnings:
         click.echo(f"warning: {warning.message}\n  hint: {warning.hint}", err=True)
-    if local.mcp and not settings.embedded:
-        raise ConfigError("`--mcp` requires `--substrate embedded`", "remove `--mcp`")
+    backend = select_backend(settings)
+    if local.mcp and (problem := next(check_options(backend, ["mcp"]), None)):
+        raise problem
     project = None
-    if settings.embedded and not settings.cluster and not settings.echo:
+    if backend.uses_saved_options:
         with suppress(
             ConfigError, RenderError
         ):  # A URL, or a repository of several projects, has no defaults.
@@ -187,6 +190,8 @@ def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> N
 
 def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]:
     """Describe the main settings without revealing credentials."""
+    from kagent_apply.backends.registry import select_backend
+
     summary = {
         "repository": redact_url(settings.repo) if "://" in settings.repo else settings.repo,
         "ref": settings.ref,
@@ -195,23 +200,13 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
         "callers": "must authenticate"
         if settings.authenticated
         else "not authenticated; all are user `local`",
-        "agents": _describe_backend(settings),
+        "agents": select_backend(settings).describe(),
         "store": _describe_store(settings, directory),
     }
     if settings.cluster:
         scope = ", ".join(settings.namespaces) or "all namespaces"
         summary["cluster"] = f"{scope}; {summary.pop('commits')}; {_CLUSTER_MODES[settings.cluster_writes]}"
     return {name: printable(text) for name, text in summary.items()}
-
-
-def _describe_backend(settings: Settings) -> str:
-    if not settings.embedded:
-        return settings.substrate
-    if settings.echo:
-        return "built-in echo agents"
-    if settings.commands is None:
-        return "kagent-runtime in local processes (not a sandbox)"
-    return f"local processes (not a sandbox), configured in `{settings.commands}`"
 
 
 def _describe_store(settings: Settings, directory: Path) -> str:

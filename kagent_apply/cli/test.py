@@ -15,11 +15,11 @@ import click
 
 import kagent_render
 from kagent_apply.cli.defaults import local_options, open_project, with_defaults
+from kagent_apply.cli.workspace import ConsoleWorkspace, print_warning
 from kagent_apply.errors import ApplyError, ConfigError, RequestError
 from kagent_apply.names import choose_agent
 from kagent_apply.preview.flags import LocalFlags
 from kagent_apply.preview.servers import check_names
-from kagent_apply.preview.workspace import Workspace
 from kagent_render.common.console import Command, ExitCode, color_option, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
@@ -84,7 +84,7 @@ def command(
         return
     project = open_project(path)
     checked = project.check()
-    tests, workspace = checked.tests, Workspace(project.path, color=color)
+    tests, workspace = checked.tests, ConsoleWorkspace(project.path, color=color)
     _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
     declared = [str(result.pair) for result in checked.pairs]
     chosen = {choose_agent(agent, declared) for agent in agents}
@@ -132,7 +132,7 @@ def command(
 
 
 def _create_runners(
-    workspace: Workspace, cases: Sequence[AgentCase], local: LocalFlags
+    workspace: ConsoleWorkspace, cases: Sequence[AgentCase], local: LocalFlags
 ) -> dict[str, AgentRunner]:
     """Return a runner for each agent that has a case. If a case is invalid, print why and exit."""
     from kagent_apply.testing.records import is_previewed_as
@@ -145,7 +145,7 @@ def _create_runners(
             _exit_on(workspace, workspace.plan.diagnostics)
             raise ConfigError(f"`{pair}` cannot run on kagent-runtime", "remove this agent's tests")
         workspace.report_warnings(previewed)
-        runners[pair] = AgentRunner(workspace, previewed, local)
+        runners[pair] = AgentRunner(workspace, previewed, local, print_warning)
     invalid: list[Diagnostic] = []
     for case in cases:
         invalid += runners[case.pair].validate(case)
@@ -167,7 +167,7 @@ def _select_by_name(cases: list[AgentCase], names: Sequence[str]) -> list[AgentC
     return list(selected.values()) if names else cases
 
 
-def _exit_on(workspace: Workspace, diagnostics: Sequence[Diagnostic]) -> None:
+def _exit_on(workspace: ConsoleWorkspace, diagnostics: Sequence[Diagnostic]) -> None:
     """Print the errors among `diagnostics` and exit, if there are any."""
     if errors := [diagnostic for diagnostic in diagnostics if diagnostic.is_error]:
         workspace.print_diagnostics(errors)

@@ -13,6 +13,7 @@ import click
 
 import kagent_render
 from kagent_apply.cli.defaults import local_options, open_project, with_defaults
+from kagent_apply.cli.workspace import print_warning
 from kagent_apply.errors import ConfigError
 from kagent_apply.preview.flags import LocalFlags
 from kagent_apply.preview.servers import check_names, list_tools, open_replacements
@@ -129,12 +130,12 @@ def _select(
 @contextmanager
 def _connect(settings: LocalFlags, servers: list[ToolServer]) -> Iterator[Callable[[ToolServer], ToolPin]]:
     """Yield a function that fetches an MCP server's current tool definitions as a pin."""
-    from kagent_apply.backends.local.secrets import Secrets, read_secrets
+    from kagent_apply.backends.local.secrets import read_secrets
     from kagent_render.manifests.toolpins import ToolPin, parse_pin
     from kagent_runtime.pins import is_equivalent
 
     def fetch(server: ToolServer) -> ToolPin:
-        tools = list_tools(server, endpoints.get(server.name), secrets, mcp.credentials)
+        tools = list_tools(server, endpoints.get(server.name), secrets, print_warning, mcp.credentials)
         for name, old in server.pin.tools.items() if server.pin else ():
             if name in tools:
                 tools[name] = replace(tools[name], abilities=old.abilities)
@@ -154,7 +155,7 @@ def _connect(settings: LocalFlags, servers: list[ToolServer]) -> Iterator[Callab
         same = {old.name: old for old in kept if is_equivalent(old.entry, new.tools[old.name].entry)}
         return replace(new, tools={**new.tools, **same})
 
-    secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
+    secrets = read_secrets(settings.secrets)
     mcp = settings.select_servers([server.name for server in servers])
     with open_replacements(mcp) as endpoints:
         yield fetch

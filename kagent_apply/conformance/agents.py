@@ -14,7 +14,7 @@ from typing import Any, Final
 import yaml
 
 import kagent_render
-from kagent_apply.backends.local.commands import read_container
+from kagent_apply.backends.container import read_container
 from kagent_apply.conformance.model import ScriptedModel
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName
@@ -116,7 +116,8 @@ def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str])
     workload = {"image": f"registry.example.com/runtime@{_DIGEST}"}
     substrate = {"workerPoolRef": {"name": "unused"}, "snapshotPolicy": {"location": "s3://unused/unused"}}
     compaction = {"compactionInterval": 2, "summarizer": {"modelConfigRef": {"name": CHILD_MODEL}}}
-    header = {"name": "X-Api-Key", "valueFrom": {"type": "Secret", "name": "keys", "key": "mcp"}}
+    # The model has the same host name, and Substrate allows one Secret for each host and header.
+    header = {"name": "X-Tools-Key", "valueFrom": {"type": "Secret", "name": "keys", "key": "mcp"}}
     return [
         _object(
             "Harness",

@@ -245,7 +245,7 @@ async def _allow_list(context: Context) -> None:
 
 async def _mcp_credentials(context: Context) -> None:
     await _call_tool("http", "get_pods", context)
-    sent = {headers.get("x-api-key") for headers in context.servers["http"].headers}
+    sent = {headers.get("x-tools-key") for headers in context.servers["http"].headers}
     require(sent == {SECRET}, "the MCP server did not receive the header from the Secret")
 
 

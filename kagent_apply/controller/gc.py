@@ -11,8 +11,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
-from typing import Final, Protocol
+from typing import Final
 
+from kagent_apply.backends.driver import TemplateStore
 from kagent_apply.controller.applied import AppliedState
 from kagent_apply.controller.client import ACTOR_TEMPLATES, Kubernetes, KubernetesError, Object, object_key
 from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
@@ -29,18 +30,6 @@ MAX_DELETIONS: Final = 20
 """The maximum number of deletions per pass."""
 
 _SUBSTRATE_TIMEOUT_SECONDS: Final = 10.0
-
-
-class SubstrateTemplates(Protocol):
-    """Access to ActorTemplates that are stored in Substrate. Both methods raise DriverError."""
-
-    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
-        """List the names of the ActorTemplates in an atespace."""
-        ...
-
-    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete an ActorTemplate if it exists."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +58,7 @@ class GarbageCollector:
     def __init__(
         self,
         api: Kubernetes,
-        substrate: SubstrateTemplates | None,
+        substrate: TemplateStore | None,
         in_use: Callable[[], Mapping[str, Collection[str]]],
         on_event: EventHandler,
         grace: float,

@@ -8,12 +8,13 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from kagent_apply.backends.driver import DriverLookup
+from kagent_apply.backends.driver import DriverLookup, RevisionCheck, TemplateStore
+from kagent_apply.backends.registry import select_backend
 from kagent_apply.background import FailureLog
 from kagent_apply.controller.applied import AppliedRevision, AppliedState, ClusterSource, Failure
 from kagent_apply.controller.client import Kubernetes, KubernetesError, load_configuration
 from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
-from kagent_apply.controller.gc import GarbageCollector, SubstrateTemplates
+from kagent_apply.controller.gc import GarbageCollector
 from kagent_apply.controller.status import StatusWriter
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
@@ -47,13 +48,14 @@ class Controller:
         skills: RepositorySkills | None,
         store: SqlStore,
         drivers: DriverLookup,
-        substrate: SubstrateTemplates | None,
+        substrate: TemplateStore | None,
         on_revision: Callable[[RevisionEvent], None],
         on_event: EventHandler,
     ) -> None:
         configuration = load_configuration(settings.kubeconfig, os.environ)
         api = Kubernetes(configuration, settings.namespaces)
         self._settings = settings
+        self._backend = select_backend(settings)
         self._drivers = drivers
         self._on_revision = on_revision
         self._on_event = on_event
@@ -94,7 +96,7 @@ class Controller:
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         """Return whether actors can start from a revision's ActorTemplates. Raises DriverError."""
         driver = self._drivers(revision.target)
-        is_ready = self._settings.embedded or self._source.is_ready(revision)
+        is_ready = not self._backend.has_worker_pool or self._source.is_ready(revision)
         return is_ready and driver.prepare(revision, timeout)
 
     def _handle(self, event: RevisionEvent) -> None:
@@ -151,8 +153,8 @@ class Controller:
     def _find_failure(self, revision: PreparedRevision, pair: PairStatus) -> Failure | None:
         """Return why this server cannot create instances of a valid revision, or None if it can."""
         try:
-            if check := getattr(self._drivers(revision.target), "check", None):
-                check(revision)
+            if isinstance(driver := self._drivers(revision.target), RevisionCheck):
+                driver.check(revision)
         except DriverRejectedError as error:
             return Failure(Condition.COMPATIBLE, "BackendIncompatible", f"{error.message}; {error.hint}")
         if not pair.problem:

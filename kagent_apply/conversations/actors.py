@@ -15,6 +15,8 @@ from weakref import WeakValueDictionary
 
 import grpc
 
+from kagent_apply.backends.channels import FileStamp, open_async_channel, tls_stamp
+from kagent_apply.backends.container import read_container
 from kagent_apply.backends.driver import (
     Actor,
     ActorDriver,
@@ -24,8 +26,6 @@ from kagent_apply.backends.driver import (
     DriverLookup,
     Route,
 )
-from kagent_apply.backends.substrate.templates import runs_kagent_runtime
-from kagent_apply.backends.substrate.transport import FileStamp, open_async_channel, tls_stamp
 from kagent_apply.background import FailureLog
 from kagent_apply.instances.lease import system_clock
 from kagent_apply.instances.workers import start_together
@@ -148,7 +148,9 @@ class Actors:
         except StartFailedError:
             members = self._revision(instance.agent, instance.revision).members
             prepared = next(member for member in members if member.path == path)
-            if not (runs_kagent_runtime(prepared) and admits_messages(instance.status)):
+            if not (
+                read_container(prepared.manifest).runs_kagent_runtime and admits_messages(instance.status)
+            ):
                 raise
         return self._wake(self._replace_actor(instance, prepared), path)
 

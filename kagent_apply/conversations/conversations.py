@@ -18,7 +18,7 @@ from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Me
 from google.protobuf import json_format
 from google.protobuf.message import Message as ProtobufMessage
 
-from kagent_apply.backends.substrate.templates import template_variables
+from kagent_apply.backends.container import read_container
 from kagent_apply.conversations import errors
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.errors import ConversationError
@@ -232,7 +232,7 @@ class Conversations:
             if revision is None:
                 raise errors.instance_not_found()
             member = next(member for member in revision.members if member.path == path)
-            text = template_variables(member).get("KAGENT_AGENT_CARD_JSON", "{}")
+            text = read_container(member.manifest).environment.get("KAGENT_AGENT_CARD_JSON", "{}")
             default = AgentCard(name=path or instance.agent.agent_template)
             return json_format.Parse(text, default, ignore_unknown_fields=True)
 

@@ -12,8 +12,7 @@ from datetime import UTC, datetime
 from threading import Event, Lock
 from typing import Final
 
-from kagent_apply.backends.substrate.calls import SystemClock
-from kagent_apply.background import FailureLog
+from kagent_apply.background import FailureLog, SystemClock
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.instance import Instance, LifecycleStatus, Member
 from kagent_apply.store.interface import LeaseRequest, StoreError

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
 
+from kagent_apply.backends.channels import cancellable
 from kagent_apply.backends.driver import (
     Actor,
     ActorDriver,
@@ -23,7 +24,6 @@ from kagent_apply.backends.driver import (
     DriverLookup,
     SnapshotDriver,
 )
-from kagent_apply.backends.substrate.transport import cancellable
 from kagent_apply.errors import ApplyError
 from kagent_apply.instances.errors import checkpoints_unsupported_error, templates_not_ready_error
 from kagent_apply.instances.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event

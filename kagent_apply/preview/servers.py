@@ -6,13 +6,11 @@ import os
 import re
 import shlex
 import socket
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
-
-import click
 
 from kagent_apply.errors import ConfigError
 from kagent_render.common.diagnostics.text import printable
@@ -20,7 +18,7 @@ from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.credentials import may_be_credential, redact_secrets
 
 if TYPE_CHECKING:
-    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.backends.backend import Endpoint
     from kagent_apply.backends.local.secrets import Secrets
     from kagent_render import ToolServer
     from kagent_render.manifests.toolpins import PinnedTool
@@ -67,7 +65,7 @@ def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None
     Raises:
         ConfigError: A command does not work.
     """
-    from kagent_apply.backends.local.overrides import Endpoint
+    from kagent_apply.backends.backend import Endpoint
     from kagent_apply.preview.stdio import serve_command
 
     variables = {name: os.environ[name] for name in _INHERITED if name in os.environ}
@@ -86,11 +84,16 @@ def open_replacements(options: McpOptions) -> Iterator[dict[str, Endpoint | None
 
 
 def list_tools(
-    server: ToolServer, replacement: Endpoint | None, secrets: Secrets, hidden: Collection[str] = ()
+    server: ToolServer,
+    replacement: Endpoint | None,
+    secrets: Secrets,
+    warn: Callable[[str], None],
+    hidden: Collection[str] = (),
 ) -> dict[str, PinnedTool]:
     """Ask a server, or its replacement, for the definitions of its tools.
 
     API keys, the Secrets that the server received and the values in `hidden` are redacted from the result.
+    `warn` receives a message for each tool that is left out because its definition is invalid.
 
     Raises:
         ConfigError: A Secret is missing, or the server cannot be used.
@@ -139,26 +142,8 @@ def list_tools(
         else:
             invalid.append(definition["name"])
     for name in invalid:
-        click.echo(printable(f"warning: {describe_invalid(str(server), name)}"), err=True)
+        warn(describe_invalid(str(server), name))
     return tools
-
-
-def describe_binding(
-    server: ToolServer, entry: Mapping[str, Any], endpoints: Mapping[str, Endpoint | None], secrets: Secrets
-) -> Iterator[str]:
-    """Yield a line of text for each tool that an agent's configuration allows on one MCP server."""
-    replacement = endpoints.get(server.name)
-    if replacement is None and server.name in endpoints:
-        return
-    try:
-        tools = server.pin.tools if server.pin else list_tools(server, replacement, secrets)
-    except ConfigError as error:
-        yield f"  ! {error.message}"
-        return
-    for name in entry.get("tools") or tools:
-        notes = [server.name, tools[name].access if name in tools else "not offered"]
-        notes += ["needs approval"] if entry.get("require_approval") else []
-        yield f"  {name} ({', '.join(notes)}{', pinned' if server.pin else ''})"
 
 
 def suggest_replacement(server: ToolServer) -> str | None:

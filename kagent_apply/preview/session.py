@@ -22,11 +22,11 @@ from typing import Final
 from pydantic import BaseModel, ValidationError
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
-from kagent_apply.backends.local.driver import Preview
-from kagent_apply.backends.local.overrides import Endpoint, RunOverrides
+from kagent_apply.backends.backend import Endpoint
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_apply.model.instance import InstanceName, PreparedRevision
+from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.server.telemetry.logs import LogFormat, logging_to
 from kagent_apply.settings.model import Settings, state_directory
@@ -116,7 +116,7 @@ def open_session(
     A resumed conversation keeps its old revision. `servers` has the replacements for MCP servers, by name.
     """
     directory, agent = conversation.directory, revision.agent
-    preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ, servers))
+    preview = Preview(revision)
     with ExitStack() as stack:
         try:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -127,8 +127,8 @@ def open_session(
             token, tokens = _write_token(directory)
             settings = Settings(
                 listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0
-            )
-            server = stack.enter_context(serve(settings, preview=preview))
+            ).model_copy(update={"model": conversation.model, "base_url": conversation.base_url})
+            server = stack.enter_context(serve(settings, preview=preview, mcp_servers=servers))
             _LOGGER.info("ready on %s", server.address)
             client = stack.enter_context(Client(server.address, token_file=token))
             if conversation.instance:

@@ -22,7 +22,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 
-from kagent_apply.backends.local.overrides import Endpoint
+from kagent_apply.backends.backend import Endpoint
 from kagent_apply.backends.local.processes import StdioProcess
 from kagent_apply.errors import ConfigError
 from kagent_apply.loop import run_on_loop

@@ -4,29 +4,17 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
-import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import click
-
 import kagent_render
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import AgentName, PreparedRevision
-from kagent_apply.names import choose_agent
-from kagent_apply.preview.servers import describe_binding
-from kagent_render.common.console import use_color
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
-from kagent_render.common.diagnostics.text import Style, format_diagnostics, printable
-from kagent_render.manifests.credentials import SourceExcerpts
 
 if TYPE_CHECKING:
-    from kagent_apply.backends.local.overrides import Endpoint
-    from kagent_apply.backends.local.secrets import Secrets
     from kagent_render import Plan, ToolServer
     from kagent_render.manifests.toolpins import PinnedTool
 
@@ -35,13 +23,11 @@ if TYPE_CHECKING:
 class Workspace:
     """The working tree of the project at `path`, and the result of compiling it most recently.
 
-    `skills` maps skill names to local directories, which replace or add to the agent's skills. `color` is the
-    value of `--color`.
+    `skills` maps skill names to local directories, which replace or add to the agent's skills.
     """
 
     path: Path
     skills: Mapping[str, Path] = field(default_factory=dict)
-    color: str = "auto"
     plan: Plan = field(init=False)
     _stamps: Mapping[Path, object] = field(init=False)
 
@@ -68,43 +54,6 @@ class Workspace:
             children.update(f"{harness}/{template.name}" for template in lock.templates if template.path)
         return [pair for pair, lock in locks.items() if pair not in children or lock.agent]
 
-    def report_errors(self, agent: str) -> bool:
-        """Print the errors that prevent the named agent from running, and return whether there are any."""
-        plan = self.plan
-        is_runnable = plan.writable
-        if is_runnable and any(diagnostic.is_error for diagnostic in plan.diagnostics):
-            # The preview of a lock-only project omits agents that kagent-runtime cannot run. The others work.
-            declared = [str(result.pair) for result in plan.report.pairs]
-            is_runnable = bool(plan.locked) and choose_agent(agent, declared) in plan.locked
-        if not is_runnable:
-            self.print_diagnostics([diagnostic for diagnostic in plan.diagnostics if diagnostic.is_error])
-        return not is_runnable
-
-    def report_warnings(self, pair: str) -> None:
-        """Print the warnings about one agent and the objects that it uses."""
-        from kagent_apply.backends.local.commands import (
-            find_unsafe_variables,
-            read_container,
-            runtime_command,
-        )
-
-        revision, ignored = self.plan.revision(pair), set[str]()
-        for manifest in revision.manifests.values():
-            ignored.update(find_unsafe_variables(read_container(manifest), runtime_command(os.environ)))
-        if ignored:
-            names = printable(", ".join(sorted(ignored)))
-            click.echo(f"note: without a sandbox, these Harness variables are not set: {names}", err=True)
-        lock = revision.lock
-        used = {lock.harness.name, lock.pair.template, *(template.name for template in lock.templates)}
-        used.update(source.name for source in lock.inputs)
-        warnings = []
-        for diagnostic in self.plan.diagnostics:
-            subject = diagnostic.object
-            is_relevant = not subject or (subject.namespace == lock.pair.namespace and subject.name in used)
-            if diagnostic.severity is Severity.WARNING and is_relevant:
-                warnings.append(diagnostic)
-        self.print_diagnostics(warnings)
-
     def revision(self, pair: str) -> PreparedRevision:
         """Return an agent's revision with the files of its skills, including extra ones from `--skill`."""
         from kagent_apply.revisions.skills import pack_skills
@@ -128,7 +77,7 @@ class Workspace:
 
     def servers(self, pair: str) -> dict[str, ToolServer]:
         """Return the MCP servers that an agent and its sub-agents use, by name."""
-        names = {entry.get("name") for agent in self.configurations(pair) for entry in _bindings(agent)}
+        names = {entry.get("name") for agent in self.configurations(pair) for entry in list_bindings(agent)}
         # Only a kagent 0.x agent can use a server of another namespace.
         nearest_last = sorted(
             self.plan.servers, key=lambda server: (server.is_used, pair.startswith(f"{server.namespace}/"))
@@ -139,30 +88,14 @@ class Workspace:
         """Return the pinned tools that an agent and its sub-agents can call, by name."""
         servers, tools = self.servers(pair), dict[str, "PinnedTool"]()
         for agent in self.configurations(pair):
-            for entry in _bindings(agent):
+            for entry in list_bindings(agent):
                 if "name" in entry and (pin := servers[entry["name"]].pin):
                     tools.update(pin.select(entry.get("tools", ())).tools)
         return tools
 
-    def describe_tools(
-        self, pair: str, endpoints: Mapping[str, Endpoint | None], secrets: Secrets
-    ) -> Iterator[str]:
-        """Yield a heading for an agent and each of its sub-agents, followed by a line for each tool."""
-        servers = self.servers(pair)
-        for agent in self.configurations(pair):
-            children, skills = agent.get("sub_agents", ()), agent.get("agent_plugins", {}).get("skills", ())
-            yield f"{agent['name']}:{'' if _bindings(agent) or children or skills else ' no tools'}"
-            for entry in _bindings(agent):
-                if "name" in entry:
-                    yield from describe_binding(servers[entry["name"]], entry, endpoints, secrets)
-                else:
-                    yield f"  {entry['params']['url'].rpartition('/')[2]} (Dedicated agent)"
-            yield from (f"  {child['name']} (Shared agent)" for child in children)
-            yield from (f"  {skill['name']} (skill)" for skill in skills)
-
     def configurations(self, pair: str) -> Iterator[dict[str, Any]]:
         """Yield the runtime configuration of an agent and of each of its sub-agents."""
-        from kagent_apply.backends.local.commands import read_container
+        from kagent_apply.backends.container import read_container
         from kagent_apply.backends.local.overrides import walk_agents
         from kagent_runtime.config import CONFIG_VARIABLE
 
@@ -179,16 +112,7 @@ class Workspace:
                 stamps[path] = (status := path.stat()).st_mtime_ns, status.st_size
         return stamps
 
-    def print_diagnostics(self, diagnostics: Sequence[Diagnostic]) -> None:
-        """Print diagnostics with their source lines to stderr."""
-        if diagnostics:
-            colored = use_color(self.color, sys.stderr)
-            lines = SourceExcerpts(self.plan.report.root.checkout.read_source).line
-            text = format_diagnostics(
-                diagnostics, Style(colored), lines, lambda path: os.path.relpath(self.path / path)
-            )
-            click.echo(f"{text}\n", err=True, color=colored)
 
-
-def _bindings(agent: Mapping[str, Any]) -> list[dict[str, Any]]:
+def list_bindings(agent: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the MCP servers and Dedicated agents in an agent's runtime configuration."""
     return [*agent.get("http_tools", ()), *agent.get("sse_tools", ())]

@@ -8,12 +8,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from kagent_apply.backends.local.driver import Preview
-from kagent_apply.backends.local.overrides import Endpoint
+from kagent_apply.backends.backend import Endpoint
 from kagent_apply.model.instance import InstanceName
+from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
-from kagent_apply.settings.loader import SettingsError, check_settings
+from kagent_apply.server.settings import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_apply.store.history import inherit_before
 from kagent_render.common.net import Deadline

@@ -14,20 +14,9 @@ from typing import TYPE_CHECKING, Final
 
 from opentelemetry.trace import NoOpTracer
 
-from kagent_apply.backends.driver import ActorDriver, ClientTLS, DriverLookup, Route
-from kagent_apply.backends.local.driver import (
-    LocalDriver,
-    LocalOptions,
-    LocalRevisions,
-    Overrides,
-    Preview,
-    open_local_driver,
-)
-from kagent_apply.backends.local.overrides import Endpoint, RunOverrides
-from kagent_apply.backends.local.secrets import Secrets, read_secrets
-from kagent_apply.backends.substrate import v1, v1alpha1
-from kagent_apply.backends.substrate.transport import GrpcTransport, Transport
-from kagent_apply.background import FailureLog
+from kagent_apply.backends.backend import Backend, DriverContext, Endpoint
+from kagent_apply.backends.driver import ActorDriver, DriverLookup, TemplateStore
+from kagent_apply.backends.registry import select_backend
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.reader import TaskLimits
@@ -38,18 +27,19 @@ from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.loop import run_on_loop
-from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, local_path, open_repository
+from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, open_repository
+from kagent_apply.revisions.preview import Preview
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
-from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.auth.access import open_access_control
 from kagent_apply.server.auth.audit import AuditLog, RpcRecord
 from kagent_apply.server.auth.files import InvalidFileError
 from kagent_apply.server.http_listener import HttpListener
 from kagent_apply.server.rpc import Dependencies
+from kagent_apply.server.settings import SettingsError
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.instrumentation import (
     InstrumentedTransport,
@@ -67,7 +57,6 @@ from kagent_apply.server.telemetry.metrics import (
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
 from kagent_apply.server.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_apply.server.tls import ServerTls
-from kagent_apply.settings.loader import SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import StoreError
@@ -86,11 +75,6 @@ _LOGGER: Final = logging.getLogger(__name__)
 _DOWNLOAD_WAIT_SECONDS: Final = 1.0
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
-_APPROVAL_SECONDS: Final = 900.0
-"""How long an actor on Substrate stays awake for an approval, which is valid only in its MCP session.
-
-This must be less than the 30 minutes for which a draining worker waits.
-"""
 
 # Background work gets time to finish, but an unresponsive API server must not block shutdown.
 _MIN_CONTROLLER_STOP_SECONDS: Final = 0.4
@@ -127,15 +111,18 @@ def open_components(
     Raises:
         ConfigError: A component could not be opened.
     """
-    overrides = preview.overrides if preview else model_overrides(settings, mcp_servers)
     with ExitStack() as stack:
         with convert_startup_errors():
-            components = _build_components(settings, directory, preview, overrides, stack)
+            components = _build_components(settings, directory, preview, mcp_servers or {}, stack)
         yield components
 
 
 def _build_components(
-    settings: Settings, directory: Path, preview: Preview | None, overrides: Overrides, stack: ExitStack
+    settings: Settings,
+    directory: Path,
+    preview: Preview | None,
+    mcp_servers: Mapping[str, Endpoint | None],
+    stack: ExitStack,
 ) -> Components:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     metrics = Metrics(__version__)
@@ -148,25 +135,23 @@ def _build_components(
     stack.callback(database.close)
     store = instrument_store(database, metrics, tracer)
 
-    tools = _bind_tools_listener(settings)
+    backend = select_backend(settings)
+    tools = _bind_tools_listener(settings, backend)
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    driver = open_actor_driver(
-        settings, directory / "substrate", instrument, tools_url=tools.url, overrides=overrides
+    driver = backend.open_driver(
+        DriverContext(directory / "substrate", tools.url, mcp_servers, instrument, outgoing_headers)
     )
     stack.callback(driver.close)
-    drivers = partial(driver_for_target, settings, trace_methods(driver, "step", tracer))
+    drivers = partial(_find_driver, backend, trace_methods(driver, "step", tracer))
 
-    index, controller = _open_index(settings, directory, store, driver, drivers, reporter)
+    index, controller = _open_index(settings, backend, directory, store, driver, drivers, reporter)
     if preview is not None:
         driver.prepare(preview.revision, PREPARE_SECONDS)
-    elif settings.embedded and not settings.cluster and local_path(settings.repo):
-        # No network is involved, so load the revisions before the first request arrives.
+    elif backend.waits_for_revisions:
         index.refresh()
-    revisions: Revisions = (
-        LocalRevisions(preview or index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
-    )
+    revisions = backend.label_revisions(preview or index)
     tasks = instrument_store(TaskStore(database.database), metrics, NoOpTracer())  # Polls would flood traces.
     operations = Operations(
         store,
@@ -177,12 +162,13 @@ def _build_components(
         drain_tasks=tasks.drain,
         catch_up=None if preview else index.catch_up,
     )
-    whole_instances = not settings.embedded  # Only an external Substrate can run out of workers.
-    actors = Actors(store, drivers, timeout=settings.substrate_timeout, whole_instances=whole_instances)
+    actors = Actors(
+        store, drivers, timeout=settings.substrate_timeout, whole_instances=backend.has_worker_pool
+    )
     task_limits = TaskLimits(
-        idle_timeout=settings.idle_seconds,
-        approval_seconds=0 if settings.embedded else _APPROVAL_SECONDS,
-        whole_instances=whole_instances,
+        idle_timeout=backend.idle_seconds if settings.idle_timeout is None else settings.idle_timeout,
+        approval_seconds=backend.approval_seconds,
+        whole_instances=backend.has_worker_pool,
     )
     conversations = Conversations(tasks, store, actors, task_limits, reporter.on_task)
     checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)
@@ -232,7 +218,7 @@ def _build_components(
     def reload() -> None:
         access.reload()
         index.request_refresh()
-        _reload_secrets(settings, driver)
+        backend.reload()
 
     dependencies = Dependencies(
         store,
@@ -250,18 +236,17 @@ def _build_components(
     return Components(dependencies, start, reload, partial(_drain, operations, workers))
 
 
-def _reload_secrets(settings: Settings, driver: ActorDriver) -> None:
-    if settings.secrets and isinstance(driver, LocalDriver):
-        with FailureLog("cannot reload `--secrets`; keeping the previous values"):
-            driver.set_secrets(read_secrets(settings.secrets))
+def _find_driver(backend: Backend, driver: ActorDriver, target: str) -> ActorDriver:
+    backend.check_target(target)
+    return driver
 
 
-def _bind_tools_listener(settings: Settings) -> HttpListener:
+def _bind_tools_listener(settings: Settings, backend: Backend) -> HttpListener:
     """Bind the port on which actors call their Dedicated sub-agents (`--tools-listen`).
 
     This listener never requires client certificates, because actors authenticate with bearer tokens.
     """
-    tls = None if settings.embedded or settings.tools_plaintext else ServerTls.from_settings(settings)
+    tls = ServerTls.from_settings(settings) if backend.tools_use_tls else None
     return HttpListener(settings.tools_listen, "--tools-listen", tls and ServerTls(tls.certificate, tls.key))
 
 
@@ -302,72 +287,6 @@ def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcReco
     reporter.on_rpc(record)
 
 
-def model_overrides(
-    settings: Settings, mcp_servers: Mapping[str, Endpoint | None] | None = None
-) -> Overrides:
-    """Return the callback that gives local agents `--model`, `--base-url` and the environment's API keys."""
-    return RunOverrides(settings.model, settings.base_url, os.environ, mcp_servers or {})
-
-
-def open_actor_driver(
-    settings: Settings,
-    directory: Path,
-    instrument: Callable[[Transport], Transport],
-    *,
-    tools_url: str = "",
-    overrides: Overrides | None = None,
-) -> ActorDriver:
-    """Create the driver that starts and stops actors, on the local backend or on a Substrate cluster.
-
-    `instrument` wraps the connection to Substrate, to record metrics and traces for each call.
-    """
-    if settings.embedded:
-        secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
-        return open_local_driver(settings, directory, LocalOptions(secrets, tools_url, overrides))
-    transport = GrpcTransport(
-        settings.substrate,
-        _substrate_tls(settings),
-        insecure=settings.substrate_plaintext,
-        token_file=settings.substrate_token,
-        headers=outgoing_headers,
-    )
-    return open_driver(settings.target, instrument(transport), router_route(settings))
-
-
-def router_route(settings: Settings) -> Route | None:
-    """Return how to connect to Substrate's router, or None if it is not configured."""
-    address = settings.substrate_router
-    return Route(f"dns:///{address}", _substrate_tls(settings)) if address else None
-
-
-def _substrate_tls(settings: Settings) -> ClientTLS | None:
-    tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
-    return None if settings.substrate_plaintext else tls
-
-
-def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
-    """Create the driver that manages actors through the Substrate API version `target`.
-
-    The driver sends its calls over `transport`, and closes that connection when it is closed itself.
-    """
-    return (
-        v1alpha1.V1Alpha1Driver(transport)
-        if target == v1alpha1.TARGET
-        else v1.V1Driver(transport, router=router)
-    )
-
-
-def driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:
-    """Return `driver` if it can run a revision that was rendered for the Substrate API `target`.
-
-    Otherwise raise `DriverRejectedError`. The local backend can run revisions for any target.
-    """
-    if not settings.embedded and target.partition("/")[0] != settings.target.partition("/")[0]:
-        message = f"the revision targets `{target}`, but the server's `--target` is `{settings.target}`"
-        raise DriverRejectedError(message, "render the agent for the server's target, or change `--target`")
-    return driver
-
-
 @dataclass(frozen=True, slots=True)
 class _TemplatePreparer:
     """Asks Substrate or the local backend to get a revision's ActorTemplates ready to start actors."""
@@ -396,6 +315,7 @@ def open_skills(
 
 def _open_index(
     settings: Settings,
+    backend: Backend,
     directory: Path,
     store: SqlStore,
     driver: ActorDriver,
@@ -404,8 +324,7 @@ def _open_index(
 ) -> tuple[RevisionIndex, Controller | None]:
     """Create the index that tracks each agent's revision in Git or, with `--cluster`, in the cluster."""
     if not settings.cluster:
-        # Whoever serves a repository on their own machine expects its agents to be ready at once.
-        max_wait = None if settings.embedded and local_path(settings.repo) else _DOWNLOAD_WAIT_SECONDS
+        max_wait = None if backend.waits_for_revisions else _DOWNLOAD_WAIT_SECONDS
         reader, cache = open_commit_reader(settings, directory, max_wait), RevisionCache(directory / "served")
         return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
     from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
@@ -416,7 +335,7 @@ def _open_index(
         open_skills(settings, directory, _DOWNLOAD_WAIT_SECONDS),
         store,
         drivers,
-        driver if isinstance(driver, v1.V1Driver) else None,
+        driver if isinstance(driver, TemplateStore) else None,
         reporter.on_revision,
         reporter.on_controller,
     )

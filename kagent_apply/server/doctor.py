@@ -2,27 +2,25 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
-from dataclasses import astuple, dataclass
+from dataclasses import astuple
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, Literal
+from typing import Final
 
 from cryptography import x509
 
-from kagent_apply.backends.driver import RevisionCheck, Route
-from kagent_apply.backends.substrate import v1alpha1
-from kagent_apply.backends.substrate.transport import open_async_channel
+from kagent_apply.backends.backend import DriverContext, Finding, Findings
+from kagent_apply.backends.driver import RevisionCheck
+from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller import client as kubernetes
 from kagent_apply.controller.applied import ClusterSource
-from kagent_apply.errors import ApplyError, ConfigError
-from kagent_apply.loop import run_on_loop
+from kagent_apply.errors import ConfigError
 from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, RevisionSource
@@ -36,24 +34,11 @@ from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import check_store
 from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.sources.git.errors import RefError
 
 _TIMEOUT_SECONDS: Final = 5.0
 _MIN_FREE_BYTES: Final = 1 << 20
 _WORKER_POOLS: Final = kubernetes.Resource("ate.dev", "workerpools", ("v1", "v1alpha1"))
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """One result of a check. `hint` says how to fix a failure, or how to make a skipped check possible."""
-
-    outcome: Literal["ok", "failed", "skipped"]
-    message: str
-    hint: str | None = None
-
-
-Findings = Iterator[Finding]
 
 
 def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Finding]]:
@@ -63,22 +48,10 @@ def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Findi
     """
     with tempfile.TemporaryDirectory() as scratch:
         doctor = _Doctor(settings, directory, Path(scratch))
-        for name, applies, check in (
-            ("state", True, doctor.check_state),
-            ("store", True, doctor.check_store),
-            ("certificates", True, doctor.check_certificates),
-            ("access", True, doctor.check_access),
-            ("issuer", settings.oidc_issuer, doctor.check_issuer),
-            ("RBAC", settings.cluster, doctor.check_permissions),
-            ("agents", True, doctor.check_agents),
-            ("backend", True, doctor.check_backend),
-            ("router", not settings.embedded and settings.target != v1alpha1.TARGET, doctor.check_router),
-            ("worker pools", not settings.embedded, doctor.check_worker_pools),
-            ("images", not settings.embedded, doctor.check_images),
-        ):
+        for name, findings in doctor.list_checks():
             try:
                 with components.convert_startup_errors():
-                    yield from ((name, finding) for finding in (check() if applies else ()))
+                    yield from ((name, finding) for finding in findings)
             except ConfigError as error:
                 for problem in getattr(error, "problems", [error]):
                     yield name, Finding("failed", problem.message, problem.hint)
@@ -90,6 +63,23 @@ class _Doctor:
     def __init__(self, settings: Settings, directory: Path, scratch: Path) -> None:
         self._settings, self._directory, self._scratch = settings, directory, scratch
         self._revisions: dict[str, PreparedRevision] = {}
+        self._backend = select_backend(settings)
+
+    def list_checks(self) -> Iterator[tuple[str, Findings]]:
+        """Yield the checks with their names. Each check runs when its findings are iterated."""
+        yield from {
+            "state": self.check_state(),
+            "store": self.check_store(),
+            "certificates": self.check_certificates(),
+            "access": self.check_access(),
+            "issuer": self.check_issuer() if self._settings.oidc_issuer else iter(()),
+            "RBAC": self.check_permissions() if self._settings.cluster else iter(()),
+            "agents": self.check_agents(),
+            "backend": self.check_backend(),
+        }.items()
+        yield from self._backend.doctor_checks(
+            self._revisions, lambda: self._open_cluster(()).list(_WORKER_POOLS) or ()
+        ).items()
 
     def check_state(self) -> Findings:
         _require_writable(self._directory, "--state")
@@ -185,59 +175,16 @@ class _Doctor:
         yield Finding("ok", f"{source.name} has {plural(len(self._revisions), 'agent')}")
 
     def check_backend(self) -> Findings:
-        settings = self._settings
-        overrides = components.model_overrides(settings)
-        driver = components.open_actor_driver(
-            settings, self._scratch / "local", lambda transport: transport, overrides=overrides
-        )
-        with closing(driver):
+        with closing(self._backend.open_driver(DriverContext(self._scratch / "backend"))) as driver:
             driver.ping(_TIMEOUT_SECONDS)
-            yield Finding(
-                "ok", "local processes" if settings.embedded else f"Substrate serves `{settings.target}`"
-            )
+            yield Finding("ok", self._backend.health_message)
             for name, revision in self._revisions.items():
                 try:
-                    components.driver_for_target(settings, driver, revision.target)
+                    self._backend.check_target(revision.target)
                     if isinstance(driver, RevisionCheck):
                         driver.check(revision)
                 except DriverError as error:
                     yield Finding("failed", f"`{name}`: {error.message}", error.hint)
-
-    def check_router(self) -> Findings:
-        if (route := components.router_route(self._settings)) is None:
-            raise ConfigError("the address of Substrate's router is not set", "set `--substrate-router`")
-        run_on_loop(_connect(route))
-        yield Finding("ok", "Substrate's router accepts connections")
-
-    def check_worker_pools(self) -> Findings:
-        try:
-            pools = self._open_cluster(()).list(_WORKER_POOLS) or ()
-        except ApplyError as error:  # `serve` itself does not read WorkerPools.
-            yield Finding("skipped", error.message, "set KUBECONFIG to an account that may list WorkerPools")
-            return
-        available = [pool["metadata"].get("labels", {}) for pool in pools if pool["spec"].get("replicas")]
-        selectors = {
-            tuple(_read_selector(member.manifest).items()): name
-            for name, revision in self._revisions.items()
-            for member in revision.members
-        }
-        for selector, name in selectors.items():
-            labels = ",".join(map("=".join, selector))
-            if any(pool_labels.items() >= set(selector) for pool_labels in available):
-                yield Finding("ok", f"a WorkerPool has the labels `{labels}`")
-            else:
-                hint = f"create a WorkerPool with replicas and the labels `{labels}`"
-                yield Finding("failed", f"no WorkerPool with replicas can run agent `{name}`", hint)
-
-    def check_images(self) -> Findings:
-        placeholders = sorted(
-            {image for revision in self._revisions.values() for image in revision.placeholder_images()}
-        )
-        for image in placeholders:
-            hint = "set your own image and tag, then run `kagent-render upgrade`"
-            yield Finding("failed", f"`{image}` has a placeholder digest (all zeros)", hint)
-        if self._revisions and not placeholders:
-            yield Finding("ok", "no image has a placeholder digest")
 
     def _open_cluster(self, namespaces: Sequence[str]) -> kubernetes.Kubernetes:
         configuration = kubernetes.load_configuration(self._settings.kubeconfig, os.environ)
@@ -251,20 +198,6 @@ def _require_writable(path: Path, flag: str) -> None:
         raise ConfigError(f"`{existing}` is not writable", f"change its owner, or change `{flag}`")
     if shutil.disk_usage(existing).free < _MIN_FREE_BYTES:
         raise ConfigError(f"the disk of `{existing}` is full", f"free some space, or change `{flag}`")
-
-
-async def _connect(route: Route) -> None:
-    async with open_async_channel(route.target, route.tls) as channel:
-        try:
-            await asyncio.wait_for(channel.channel_ready(), _TIMEOUT_SECONDS)
-        except TimeoutError:
-            hint = "check `--substrate-router`, the `--substrate-*` certificates and the NetworkPolicies"
-            raise ConfigError(f"cannot connect to `{route.target}`", hint) from None
-
-
-def _read_selector(manifest: bytes) -> dict[str, str]:
-    document: Any = read_yaml(manifest)[0].value
-    return dict(document["spec"]["workerSelector"]["matchLabels"])
 
 
 def _format_names(agents: Sequence[AgentName]) -> list[str]:

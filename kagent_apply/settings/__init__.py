@@ -1,1 +1,1 @@
-"""Server settings, loaded from flags, environment variables and a YAML file."""
+"""The server's settings. `kagent_apply.server.settings` loads and checks them."""

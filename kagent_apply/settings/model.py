@@ -13,6 +13,7 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
+from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.common.fs import CONFIG_FILE
 
@@ -65,7 +66,9 @@ BaseUrl = Annotated[
     str, _matching(r"|https?://[^\s/@?#]+(/[^\s?#]*)?", "an HTTP URL without credentials or a query")
 ]
 Store = Annotated[str, _matching("|(sqlite:///|postgresql://).+", "`sqlite:///PATH` or `postgresql://…`")]
-Backend = Annotated[str, _matching(f"{EMBEDDED}|dns:///{_ADDRESS}", "`embedded` or `dns:///HOST:PORT`")]
+BackendAddress = Annotated[
+    str, _matching(f"{EMBEDDED}|dns:///{_ADDRESS}", "`embedded` or `dns:///HOST:PORT`")
+]
 Namespace = Annotated[str, _matching("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", "a list of namespace names")]
 SkillSource = Annotated[str, _matching(r"(\*|[a-z0-9-]+)=\S+", "a list of `NAMESPACE=PREFIX`")]
 Strings = Annotated[tuple[str, ...], BeforeValidator(_split_commas)]
@@ -138,7 +141,7 @@ class Settings(BaseModel):
     commands: Path | None = _local(None, "FILE", "YAML file that maps images to local commands.")
     echo: bool = _local(False, "", "Replace every agent with one that echoes messages.")
 
-    substrate: Backend = _substrate(
+    substrate: BackendAddress = _substrate(
         EMBEDDED, "ADDRESS", "dns:///HOST:PORT, or `embedded` for the local backend."
     )
     target: Literal["ate.dev/v1alpha1", "ateapi/v1"] = _substrate(
@@ -216,17 +219,6 @@ class Settings(BaseModel):
         return min(self.poll, 10.0) if self.cluster else self.poll
 
     @property
-    def idle_seconds(self) -> float:
-        """The effective `idle_timeout`. On Substrate, a turn's files are safe only after a suspend."""
-        default = 10.0 if self.substrate_router else 900.0
-        return default if self.idle_timeout is None else self.idle_timeout
-
-    @property
-    def embedded(self) -> bool:
-        """Whether actors run on the local backend."""
-        return self.substrate == EMBEDDED
-
-    @property
     def authenticated(self) -> bool:
         """Whether an authentication method is configured."""
         return bool(self.tokens or self.oidc_issuer or self.client_cert_identity)
@@ -282,3 +274,21 @@ def _find_repository_root(directory: Path) -> Path:
 def store_url(settings: Settings, directory: Path) -> str:
     """Return the configured store URL, or that of a SQLite file in the state directory."""
     return settings.store or f"sqlite:///{directory / 'store.sqlite'}"
+
+
+def flag_name(name: str) -> str:
+    """Return a setting's flag, such as `--tls-cert` for `tls_cert`."""
+    return f"--{config_key(name)}"
+
+
+def config_key(name: str) -> str:
+    """Return a setting's key in the configuration file, such as `tls-cert` for `tls_cert`."""
+    return name.replace("_", "-")
+
+
+def find_exposed_listener(settings: Settings) -> str | None:
+    """Return the name of a listener that other machines can reach: the one that needs the most protection."""
+    for name in ("listen", "http_listen", "tools_listen"):
+        if not is_loopback_address(getattr(settings, name)):
+            return name
+    return None

@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 
-from kagent_apply.backends.local.overrides import Endpoint
+from kagent_apply.backends.backend import Endpoint
 from kagent_apply.loop import run_on_loop
 from kagent_apply.server.http_listener import HttpListener
 from kagent_render import __version__

@@ -6,7 +6,7 @@ import asyncio
 import os
 import tempfile
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -21,9 +21,10 @@ from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_evals.evaluators import LLMJudge
 
-from kagent_apply.backends.local.commands import inherit_variables, read_container
+from kagent_apply.backends.container import read_container
+from kagent_apply.backends.local.commands import inherit_variables
 from kagent_apply.backends.local.overrides import RunOverrides
-from kagent_apply.backends.local.secrets import Secrets, read_secrets
+from kagent_apply.backends.local.secrets import read_secrets
 from kagent_apply.errors import ApplyError
 from kagent_apply.loop import run_on_loop
 from kagent_apply.preview.flags import LocalFlags
@@ -94,16 +95,18 @@ class Outcome:
 class AgentRunner:
     """Runs the test cases of the agent named `pair`."""
 
-    def __init__(self, workspace: Workspace, pair: str, local: LocalFlags) -> None:
+    def __init__(
+        self, workspace: Workspace, pair: str, local: LocalFlags, warn: Callable[[str], None]
+    ) -> None:
         self._revision, self._servers = workspace.revision(pair), workspace.servers(pair)
         self._pair, self._secrets_file = pair, local.secrets
         self._model, self._base_url = local.model or "", local.base_url or ""
-        self._secrets = read_secrets(local.secrets) if local.secrets else Secrets()
+        self._secrets = read_secrets(local.secrets)
         pins = {name: server.pin for name, server in self._servers.items() if server.pin}
         # No real tool runs in a test, so `--mcp` only supplies the definitions of a server that has no pin.
         with open_replacements(local.select_servers(self._servers.keys() - pins.keys())) as endpoints:
             for name, endpoint in endpoints.items():
-                tools = list_tools(self._servers[name], endpoint, self._secrets) if endpoint else {}
+                tools = list_tools(self._servers[name], endpoint, self._secrets, warn) if endpoint else {}
                 pins[name] = ToolPin(self._servers[name].namespace, name, tools)
         self._mocks = MockServers(pins)
         self._agents = list(workspace.configurations(pair))

@@ -11,7 +11,7 @@ import pytest
 import yaml
 from kubernetes.client import ApiClient
 
-from kagent_apply.settings.loader import ConfigFile, load_settings
+from kagent_apply.server.settings import ConfigFile, load_settings
 from tests.bases.kustomize import build, build_component
 from tests.support import REPOSITORY
 

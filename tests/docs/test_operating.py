@@ -15,12 +15,12 @@ from starlette.testclient import TestClient
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import InstanceName, Operation
+from kagent_apply.server.settings import ConfigFile, load_settings
 from kagent_apply.server.telemetry import probes
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.logs import LogFormat, logging_to
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker
 from kagent_apply.server.telemetry.tracing import continue_trace
-from kagent_apply.settings.loader import ConfigFile, load_settings
 from tests.apply.server.telemetry.scraping import new_metrics
 from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections

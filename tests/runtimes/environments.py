@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from kagent_apply.backends.local.commands import read_container
+from kagent_apply.backends.container import read_container
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 
 Secrets = Mapping[tuple[str, str], str]
 """Maps (Secret name, key) to a value."""
 
+
+LOOPBACK_NAME = "loopback.example.com"
+"""Stands for 127.0.0.1 in manifests, because an egress rule cannot name an IP address."""
 
 UNKNOWN = "some-secret"
 """The value of any Secret that a test does not define."""
@@ -24,7 +27,11 @@ def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]
         lock = read_lock(path.read_bytes(), path.name)
         assert isinstance(lock, Lock)
         for boundary in lock.boundaries:
-            env = dict(read_container((path.parent / boundary.manifest).read_bytes()).environment)
+            container = read_container((path.parent / boundary.manifest).read_bytes())
+            env = {
+                name: value.replace(LOOPBACK_NAME, "127.0.0.1")
+                for name, value in container.environment.items()
+            }
             # No egress gateway adds the credentials here, so they replace their placeholders.
             for credential in lock.credentials:
                 if credential.boundary == boundary.path:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
 from tests.running import run
+from tests.runtimes.environments import LOOPBACK_NAME
 from tests.runtimes.repository import CONFIG, harness
 
 SECRETS = {("llm", "token"): "key-of-the-model", ("mcp", "token"): "Bearer key-of-the-server"}
@@ -118,9 +119,7 @@ def render(root: Path, *manifests: str, variant: str = "python", allow_everythin
         (root / "record.yaml").write_text(_OTHER_RUNTIME)
         config += "  capabilities: [record.yaml]\n"
     (root / "kagent-render.yaml").write_text(config)
-    text = "".join(manifests).replace(
-        "//127.0.0.1", "//localhost"
-    )  # An egress rule cannot name an IP address.
+    text = "".join(manifests).replace("//127.0.0.1", f"//{LOOPBACK_NAME}")
     (root / "agents.yaml").write_text(harness(variant) + text)
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err

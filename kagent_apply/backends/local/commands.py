@@ -7,23 +7,19 @@ import re
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
+from kagent_apply.backends.container import Container
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import DriverRejectedError
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.compiler.assemble import RESERVED_NAMES
 from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
-from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
 from kagent_render.manifests.providers import PROVIDERS
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"
 """The variable that tells a process its readiness port. Local processes cannot share one fixed port."""
 
 _CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
-_DEFAULT_READY_SECONDS: Final = 30
 _INHERITED: Final = ("PATH", "LANG")
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
 
@@ -76,59 +72,6 @@ class Command:
 
 Commands = Mapping[str, Command]
 """Local commands by full image reference or by `sha256:` digest."""
-
-
-@dataclass(frozen=True, slots=True)
-class Container:
-    """The parts of an ActorTemplate that a local process uses.
-
-    Attributes:
-        ready_path: The HTTP path of the readiness probe, or an empty string if there is no probe.
-        ready_seconds: The time that the process has to pass the probe.
-    """
-
-    image: str
-    args: Sequence[str] = ()
-    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
-    ready_path: str = ""
-    ready_seconds: int = _DEFAULT_READY_SECONDS
-
-
-@lru_cache(maxsize=256)
-def read_container(manifest: bytes) -> Container:
-    """Read the container of an ActorTemplate in any Substrate API version.
-
-    A variable that refers to a Secret gets a placeholder. A variable that names a file in one of Substrate's
-    `systemInfo` volumes, such as a CA bundle, is omitted, because the file does not exist on this machine.
-
-    Raises:
-        DriverRejectedError: The manifest is invalid, or has several containers.
-    """
-    try:
-        document: Any = read_yaml(manifest)[0].value
-        spec = document["spec"]
-        (container,) = spec["containers"]
-        system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
-        absent = tuple(
-            mount["mountPath"] for mount in container.get("volumeMounts", ()) if mount["name"] in system
-        )
-        variables = {
-            str(entry["name"]): PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
-            for entry in container.get("env", ())
-        }
-        probe = container.get("wakeupProbe") or container.get("readyz") or {}
-        return Container(
-            str(container["image"]),
-            tuple(map(str, container.get("args", ()))),
-            {name: value for name, value in variables.items() if not value.startswith(absent)},
-            str(probe["httpGet"].get("path", "/readyz")) if probe else "",
-            int(probe.get("timeoutSeconds") or _DEFAULT_READY_SECONDS),
-        )
-    except (YAMLInvalidError, LookupError, TypeError, AttributeError, ValueError):
-        raise DriverRejectedError(
-            "the committed ActorTemplate does not have exactly one valid container",
-            "render the agent again and commit the output",
-        ) from None
 
 
 def find_command(commands: Commands, image: str) -> Command | None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import os
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -18,32 +18,20 @@ from weakref import WeakValueDictionary
 
 import yaml
 
+from kagent_apply.backends.container import Container, read_container
 from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
-from kagent_apply.backends.local.commands import (
-    Commands,
-    Container,
-    InvalidCommandsError,
-    parse_commands,
-    read_container,
-)
+from kagent_apply.backends.local.commands import Commands, InvalidCommandsError, parse_commands
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.echo import EchoRunner
 from kagent_apply.backends.local.processes import ProcessRunner
 from kagent_apply.backends.local.secrets import Secrets
 from kagent_apply.errors import ApplyError, describe_os_error
 from kagent_apply.model.errors import ActorGoneError, DriverError, DriverRejectedError, DriverUnavailableError
-from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision, Snapshot
-from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.settings.model import Settings
 from kagent_render.common.net import Deadline
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
 from kagent_runtime import ENGINES, missing_extra
-
-RUNTIME_LABEL: Final = "kagent.dev/runtime"
-"""A label for instances whose image is replaced by a built-in runtime.
-
-The value is `echo` for the echo agent, or `local` for kagent-runtime.
-"""
 
 Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
 """A callback that returns environment overrides for one sandbox of a revision.
@@ -233,9 +221,6 @@ class LocalDriver:
         with _convert_file_errors(DriverUnavailableError):
             self._directories.delete_snapshot(snapshot.name)
 
-    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Do nothing, because the local backend stores no ActorTemplates."""
-
     def ping(self, timeout: float) -> None:
         """Do nothing, because the local backend is part of this process."""
 
@@ -328,58 +313,3 @@ def _convert_file_errors(kind: type[DriverError]) -> Iterator[None]:
         raise kind(
             f"cannot use the local backend's directory: {reason}", "check the server's state directory"
         ) from None
-
-
-@dataclass(frozen=True, slots=True)
-class LocalRevisions:
-    """Wraps `Revisions` to label the instances that run a built-in runtime instead of their image.
-
-    The label `kagent.dev/runtime` is `local` for kagent-runtime, or `echo` for the test agent that repeats
-    each message.
-    """
-
-    revisions: Revisions
-    driver: LocalDriver
-    echo: bool
-
-    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the revision for new instances of an agent, or the reason there is none.
-
-        The local backend runs a local program instead of the agent's container image. It labels the revision
-        `kagent.dev/runtime: local` if that program is kagent-runtime, or `echo` with `--echo`.
-        """
-        found = self.revisions.serving(agent)
-        if isinstance(found, NotServed) or not (self.echo or self.driver.uses_runtime(found.members[0])):
-            return found
-        return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
-
-    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the status of each agent, optionally filtered by namespace."""
-        return self.revisions.pairs(namespace)
-
-    def problem(self) -> str:
-        """Return the error from the last attempt to read the Git ref, or an empty string."""
-        return self.revisions.problem()
-
-
-@dataclass(slots=True)
-class Preview:
-    """Serves the one revision that `kagent-apply run` compiled from the working tree, until a `/reload`."""
-
-    revision: PreparedRevision
-    overrides: Overrides
-
-    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the previewed revision, or `NotServed` if `agent` names a different agent."""
-        if agent != self.revision.agent:
-            return NotServed("this server runs a different agent", "start another `kagent-apply run`")
-        return self.revision
-
-    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return a list with the previewed agent's status, or an empty list for another namespace."""
-        status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
-        return [status] if namespace in (None, status.agent.namespace) else []
-
-    def problem(self) -> str:
-        """Report no Git error, because a preview does not read a Git ref."""
-        return ""

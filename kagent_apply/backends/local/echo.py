@@ -11,8 +11,8 @@ from weakref import WeakValueDictionary
 
 import grpc
 
+from kagent_apply.backends.container import Container
 from kagent_apply.backends.driver import ActorName, Route
-from kagent_apply.backends.local.commands import Container
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.loop import run_on_loop
 from kagent_render.common.net import Deadline

@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
-from urllib.parse import urlsplit
 
+from kagent_apply.backends.backend import Endpoint
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedMember
 from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
@@ -23,26 +23,6 @@ _KEY_ALIASES: Final = {"GOOGLE_API_KEY": "GEMINI_API_KEY"}
 _KEY_VARIABLES: Final = {provider.key_variable for provider in PROVIDERS.values()}
 _PORTABLE_OPTIONS: Final = {"model", *(option.key for option in OPTIONS if option.portable)}
 """The model settings that still apply when `--base-url` replaces the provider."""
-
-
-@dataclass(frozen=True, slots=True)
-class Endpoint:
-    """A replacement URL for an MCP server. With `keeps_secrets`, the server's Secrets are sent there too."""
-
-    url: str
-    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
-    keeps_secrets: bool = False
-
-    def replace(self, server: ServerParams, *, sse: bool) -> tuple[ServerParams, bool]:
-        """Return `server`'s settings with this endpoint's URL and headers, and whether to use SSE."""
-        headers = {
-            name: value
-            for name, value in server.headers.items()
-            if (self.keeps_secrets or CREDENTIAL_PREFIX not in value) and name.lower() not in self.headers
-        }
-        path, old = urlsplit(self.url).path, urlsplit(server.url).path
-        changes = {"url": self.url, "headers": {**headers, **self.headers}}
-        return server.model_copy(update=changes), sse if path == old else path.endswith("/sse")
 
 
 @dataclass(frozen=True, slots=True)

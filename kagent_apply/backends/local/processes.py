@@ -22,10 +22,10 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
+from kagent_apply.backends.container import Container
 from kagent_apply.backends.driver import ActorName, Route
 from kagent_apply.backends.local.commands import (
     Commands,
-    Container,
     Ports,
     Workspace,
     build_arguments,

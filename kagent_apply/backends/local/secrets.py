@@ -38,12 +38,14 @@ class Secrets:
         return text
 
 
-def read_secrets(path: Path) -> Secrets:
-    """Read a YAML stream of Secrets or lists of Secrets.
+def read_secrets(path: Path | None) -> Secrets:
+    """Read a YAML stream of Secrets or lists of Secrets. Without a path, there are none.
 
     Raises:
         DriverRejectedError: The file is unreadable or invalid. The message never quotes its content.
     """
+    if path is None:
+        return Secrets()
     try:
         # The renderer's YAML reader cannot be used here, because it discards the values of Secrets.
         documents = list(yaml.safe_load_all(path.read_bytes()))

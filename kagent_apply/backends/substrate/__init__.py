@@ -1,1 +1,1 @@
-"""The `ActorDriver` protocol and its implementations for Substrate's Control API."""
+"""The backend that runs actors in a cluster, through Substrate's Control API."""

@@ -11,13 +11,13 @@ from typing import Any, Final, Protocol
 
 from google.protobuf.descriptor import EnumDescriptor
 
+from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
     DriverClock,
     RetryBudget,
-    SystemClock,
     call_once,
     call_with_retry,
     is_safe_name,
@@ -26,7 +26,7 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.transport import StatusError, Transport
+from kagent_apply.background import SystemClock
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,

@@ -9,14 +9,13 @@ from __future__ import annotations
 import json
 import random
 import re
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, Generic, Protocol
 
 from google.protobuf.message import Message
 
-from kagent_apply.backends.substrate.transport import CALL_CHECK, ReplyT, StatusError, Transport
+from kagent_apply.backends.channels import CALL_CHECK, ReplyT, StatusError, Transport
 from kagent_apply.model.errors import (
     DriverDeniedError,
     DriverError,
@@ -77,19 +76,6 @@ class DriverClock(Protocol):
     def wait(self, seconds: float) -> None:
         """Sleep for `seconds`."""
         ...
-
-
-class SystemClock:
-    """The system's monotonic clock, including time spent in system sleep where supported."""
-
-    def now(self) -> float:
-        """Return the monotonic time in seconds."""
-        boot = getattr(time, "CLOCK_BOOTTIME", None)
-        return time.monotonic() if boot is None else time.clock_gettime(boot)
-
-    def wait(self, seconds: float) -> None:
-        """Sleep for `seconds`."""
-        time.sleep(seconds)
 
 
 class RetryBudget:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import ActorName
 from kagent_apply.backends.substrate.actors import invalid_response_error
 from kagent_apply.backends.substrate.calls import (
@@ -17,7 +18,6 @@ from kagent_apply.backends.substrate.calls import (
     unconfirmed_error,
 )
 from kagent_apply.backends.substrate.templates import API_NAME, object_ref
-from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, SnapshotUnusableError
 from kagent_apply.model.instance import Snapshot
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api

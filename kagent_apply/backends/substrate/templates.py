@@ -12,6 +12,7 @@ from typing import Any, Final, NoReturn
 from google.protobuf.message import Message
 from google.protobuf.unknown_fields import UnknownFieldSet
 
+from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import ActorName
 from kagent_apply.backends.substrate.actors import invalid_response_error
 from kagent_apply.backends.substrate.calls import (
@@ -25,15 +26,12 @@ from kagent_apply.backends.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, GoldenSnapshotError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
-
-TARGET: Final = "ateapi/v1"
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -82,13 +80,8 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     """Parse a sandbox's ActorTemplate and clear server-managed fields.
 
     Raises:
-        DriverRejectedError: The manifest is invalid or was rendered for another target.
+        DriverRejectedError: The manifest is invalid.
     """
-    if revision.target != TARGET:
-        raise DriverRejectedError(
-            f"a revision rendered for the target `{revision.target}` cannot run on Substrate 1.0",
-            "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
-        )
     return copy.deepcopy(_parse_template(member.manifest, revision.agent.namespace, member.actor_template))
 
 
@@ -126,20 +119,6 @@ def _read_document(manifest: bytes, name: str) -> Mapping[str, Any]:
         _reject_template(name, "expected exactly one YAML mapping")
     value: Mapping[str, Any] = documents[0].value
     return value
-
-
-def template_variables(member: PreparedMember) -> dict[str, str]:
-    """Return the environment variables in a sandbox's ActorTemplate, except those for credentials."""
-    document = _read_document(member.manifest, member.actor_template)
-    entries = document["spec"]["containers"][0].get("env", ())
-    credentials = {credential.env for credential in member.credentials}
-    return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
-
-
-def runs_kagent_runtime(member: PreparedMember) -> bool:
-    """Return whether a sandbox's command is kagent-runtime, which can restore its turns from the store."""
-    container = _read_document(member.manifest, member.actor_template)["spec"]["containers"][0]
-    return any(word.rpartition("/")[2] == "kagent-runtime" for word in container.get("command", ()))
 
 
 def storage_layout(member: PreparedMember) -> object:

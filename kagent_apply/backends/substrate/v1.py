@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
@@ -37,7 +38,6 @@ from kagent_apply.backends.substrate.templates import (
     object_ref,
     storage_layout,
 )
-from kagent_apply.backends.substrate.transport import StatusError, Transport
 from kagent_apply.model.errors import (
     DriverError,
     DriverRejectedError,

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from google.protobuf.empty_pb2 import Empty
 
+from kagent_apply.backends.channels import Transport
 from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
@@ -15,8 +16,6 @@ from kagent_apply.backends.substrate.actors import (
     validate_actor,
 )
 from kagent_apply.backends.substrate.calls import Call, DriverClock, RetryBudget
-from kagent_apply.backends.substrate.transport import Transport
-from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.compiler.targets.messages import ateapi_june_pb2
 
@@ -38,20 +37,12 @@ class V1Alpha1Driver(ControlDriver):
         In this API version, ActorTemplates are Kubernetes objects. kagent-apply's optional Kubernetes
         controller checks whether they are ready.
         """
-        if revision.target != TARGET:
-            raise DriverRejectedError(
-                f"a revision rendered for the target `{revision.target}` cannot run on {API_NAME}",
-                f"render it for `{TARGET}`, or connect to a newer Substrate server",
-            )
         self._ensure_atespace(revision.agent.namespace, self._begin(timeout))
         return True
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:  # noqa: ARG002
         """Return the actor unchanged, because this API version has no egress policies."""
         return actor
-
-    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Do nothing, because ActorTemplates are deleted through Kubernetes."""
 
     def _has_expected_version(self, deadline: RetryBudget) -> bool:
         """Check the API version, and reject later Substrate pre-releases, which renumbered request fields.

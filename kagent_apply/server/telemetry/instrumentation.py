@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar, cast
 from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
-from kagent_apply.backends.substrate.transport import StatusError, Transport
+from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.background import FailureLog
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_apply.server.telemetry.tracing import continue_trace, mark_failed, start_span

@@ -22,6 +22,7 @@ from tests.support import REPOSITORY
 TIMEOUT = 120.0
 API_KEY = "sk-test-5f2c9d1e7b"
 _EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+_S3_ENDPOINT = "https://s3.example.com"  # kagent 1.0 requires one.
 _V1 = "api.kagent.dev/v1alpha3"
 
 
@@ -46,6 +47,7 @@ def _template_spec(name: str, tools: Sequence[dict[str, Any]], skill: bool) -> d
     spec = {"modelConfig": {"name": "model"}, "systemPrompt": f"You are the {name}.", "tools": list(tools)}
     if skill:
         spec["plugins"] = _example("incident-coordinator")["spec"]["plugins"]
+        spec["plugins"][0]["source"]["bucket"]["s3"]["endpoint"] = _S3_ENDPOINT
     return spec
 
 
@@ -95,6 +97,9 @@ def commit_agents(
     elif variant == "codex" or responses_api:
         model["spec"]["openAI"]["apiFormat"] = "responses"
     files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
+    index = yaml.safe_load(files[".kagent/artifacts/index.yaml"])
+    index["artifacts"][0]["source"]["s3"]["endpoint"] = _S3_ENDPOINT
+    files[".kagent/artifacts/index.yaml"] = yaml.safe_dump(index).encode()
     files["kagent-render.yaml"] = (_EXAMPLE / "kagent-render.yaml").read_bytes()
     files["agents/agents.yaml"] = yaml.safe_dump_all([harness, model, *objects]).encode()
     root = place / "source"

@@ -13,8 +13,8 @@ import pytest
 import trustme
 
 from kagent_apply import Settings, serve
+from kagent_apply.backends.container import Container
 from kagent_apply.backends.driver import ActorName
-from kagent_apply.backends.local.commands import Container
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.echo import EchoRunner
 from kagent_apply.loop import run_on_loop

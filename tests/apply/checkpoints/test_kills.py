@@ -78,7 +78,7 @@ def forking() -> Iterator[ForkServer]:
 
 @pytest.fixture(params=BOTH)
 def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
-    upstream = agents.upstream(tmp_path / "repository", "substrate-v1")
+    upstream = agents.upstream(tmp_path / "repository")
     settings = {
         "repo": str(upstream.directory),
         "ref": "main",

@@ -100,7 +100,7 @@ def service(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     if request.param == "postgresql":
         store = request.getfixturevalue("postgresql_server").fresh_database()
     settings = Settings(
-        repo=str(agents.upstream(place / "repository", "substrate-v1").directory),
+        repo=str(agents.upstream(place / "repository").directory),
         ref="main",
         echo=True,
         listen="127.0.0.1:0",

@@ -11,7 +11,8 @@ import pytest
 
 from bench.instance_service import commit_example
 from kagent_apply.cli.main import COMMANDS
-from kagent_apply.settings.loader import SETTING_NAMES, flag_name
+from kagent_apply.server.settings import SETTING_NAMES
+from kagent_apply.settings.model import flag_name
 from tests.apply.cli.calling import call
 from tests.support import REPOSITORY
 

@@ -32,7 +32,6 @@ __all__ = ["empty_file", "shared_database", "url"]
 
 pytestmark = pytest.mark.process
 
-EXAMPLE = "substrate-v1"
 POLICY = """{apiVersion: apply.kagent.dev/v1alpha1, kind: AccessPolicy, spec: {rules: [
   {subjects: ["*"], namespaces: ["*"], verbs: ["*"]},
   {subjects: [operator], namespaces: ["*"], verbs: [all-creators]}]}}"""
@@ -61,9 +60,9 @@ class Service:
         )
 
     def deploy_second_edition_without_the_reviewer(self) -> None:
-        self.upstream.commit(agents.without(edition(2, EXAMPLE), "reviewer"))
+        self.upstream.commit(agents.without(edition(2), "reviewer"))
         self.components.reload()
-        wanted = {agent(it): revision(it, edition(2, EXAMPLE)) for it in ("coordinator", "researcher")}
+        wanted = {agent(it): revision(it, edition(2)) for it in ("coordinator", "researcher")}
         until(
             lambda: {it.agent: it.serving for it in self.components.dependencies.revisions.pairs()} == wanted
         )
@@ -77,7 +76,7 @@ def serving(directory: Path, **given: Any) -> Iterator[Service]:
     for name, text in files.items():
         (directory / name).touch(0o600)
         (directory / name).write_text(text)
-    upstream, probes = agents.upstream(directory / "repository", EXAMPLE), f"127.0.0.1:{free_port()}"
+    upstream, probes = agents.upstream(directory / "repository"), f"127.0.0.1:{free_port()}"
     settings = Settings(
         repo=str(upstream.directory),
         ref="main",
@@ -97,7 +96,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level("INFO", "kagent_apply.rpc")
-    old, new = (revision("coordinator", edition(it, EXAMPLE)) for it in (1, 2))
+    old, new = (revision("coordinator", edition(it)) for it in (1, 2))
     with serving(tmp_path) as service:
         outdated, removed = service.create("coordinator"), service.create("reviewer")
         assert service.call("owner", "send", outdated, "gooseberry").status == 0
@@ -146,15 +145,15 @@ def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:
         kept, removed = service.create("coordinator"), service.create("reviewer")
         service.deploy_second_edition_without_the_reviewer()
         assert "hello" in service.call("owner", "send", kept, "hello").out
-        assert service.revision(kept) == revision("coordinator", edition(2, EXAMPLE))
+        assert service.revision(kept) == revision("coordinator", edition(2))
         assert "has no revision" in service.call("owner", "send", removed, "hello").err
 
 
 def test_replica_with_an_older_poll_does_not_undo_an_update(tmp_path: Path) -> None:
     with serving(tmp_path, on_new_revision="update", poll=3600) as service:
         instance = service.create("coordinator")
-        dependencies, new = service.components.dependencies, revision("coordinator", edition(2, EXAMPLE))
-        service.upstream.commit(edition(2, EXAMPLE))
+        dependencies, new = service.components.dependencies, revision("coordinator", edition(2))
+        service.upstream.commit(edition(2))
         stored = dependencies.store.instance(InstanceName(NAMESPACE, instance))
         assert stored
         moved_by_another_replica = replace(stored, revision=new, updated_at=datetime.now(UTC))

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
+from kagent_apply.backends.container import read_container
 from kagent_apply.backends.local.overrides import RunOverrides
-from kagent_apply.backends.substrate.templates import template_variables
 from kagent_apply.conformance.mcp_server import serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_apply.model.errors import DriverRejectedError
@@ -269,11 +269,11 @@ def test_manifest_errors_have_a_position(project: Path) -> None:
 
 
 def test_local_skill_replaces_the_pinned_one(tmp_path: Path) -> None:
-    path, pair = REPOSITORY / "examples/incident", "agent-team/python-runtime/incident-coordinator"
+    path, pair = REPOSITORY / "examples/substrate-v1", "agent-team/python-runtime/incident-coordinator"
     rendered = Project.open(path).plan().revision(pair)
     skills = {"code-review": _write_skill(tmp_path / "skill", "code-review")}
     root, reviewer = Workspace(path, skills).revision(pair).members
-    variables = RunOverrides("", "http://localhost/v1", {})(root, template_variables(root))
+    variables = RunOverrides("", "http://localhost/v1", {})(root, read_container(root.manifest).environment)
     [skill] = json.loads(variables["KAGENT_CONFIG_JSON"])["agent_plugins"]["skills"]
     assert (root.skills, reviewer.skills) == ({f"sha256:{skill['sha256']}": "code-review"}, {})
     assert rendered.lock.artifacts[0].skills[0].digest not in root.skills

@@ -22,7 +22,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.cli.serve import print_banner, summarize_settings
-from kagent_apply.settings.loader import load_settings
+from kagent_apply.server.settings import load_settings
 from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY

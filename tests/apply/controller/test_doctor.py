@@ -17,7 +17,7 @@ from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
 from tests.apply.cli.test_substrates import certificates
-from tests.apply.controller.cluster import V1, Cluster, objects
+from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.revisions.harness import NAMESPACE, edition
 from tests.running import Run, run, tree
 
@@ -42,7 +42,7 @@ def marked(mark: str, done: Run) -> set[str]:
 
 
 def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Cluster, tmp_path: Path) -> None:
-    values = objects(edition(1, V1))
+    values = objects(edition(1))
     cluster.apply(values)
     cluster.server.define(_POOLS)
     credentials, files = certificates(tmp_path)

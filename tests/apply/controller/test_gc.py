@@ -12,7 +12,7 @@ import pytest
 from kagent_apply.controller.events import EventKind
 from kagent_apply.controller.gc import find_owner
 from kagent_apply.store.interface import StoreError
-from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects, template_names
+from tests.apply.controller.cluster import V1ALPHA1, Cluster, Object, Replica, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, agent, edition
 
 
@@ -90,7 +90,7 @@ def test_outage_restarts_the_grace_period(
             replica.run()
         return set(replica.templates.names[NAMESPACE])
 
-    old, applied = template_names(objects(edition(1, V1), "reviewer")), objects(edition(2, V1), "reviewer")
+    old, applied = template_names(objects(edition(1), "reviewer")), objects(edition(2), "reviewer")
     kept = template_names(applied) | {"someone-elses-0123456789ab"}
     cluster.apply(applied)
     replica = Replica(cluster, tmp_path, cluster_grace=600)

@@ -19,16 +19,14 @@ from tests.apply.revisions.harness import NAMESPACE, edition, read, revision
 
 pytestmark = pytest.mark.process
 
-EXAMPLE = "substrate-v1"
-
 
 def template_names(number: int, agent: str = "") -> set[str]:
-    paths = (path for path in edition(number, EXAMPLE) if f"{agent}/actortemplates/" in path)
+    paths = (path for path in edition(number) if f"{agent}/actortemplates/" in path)
     return {Path(path).stem for path in paths}
 
 
 def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -> None:
-    upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
+    upstream = agents.upstream(tmp_path / "repository")
     settings = Settings(
         repo=str(upstream.directory),
         ref="main",
@@ -47,7 +45,7 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
         collector = GarbageCollector(Mock(), templates, store.actor_templates, lambda _: None, grace=0)
-        applied = [AppliedRevision({}, read(name, edition(2, EXAMPLE)), Mock()) for name in agents.BOUNDARIES]
+        applied = [AppliedRevision({}, read(name, edition(2)), Mock()) for name in agents.BOUNDARIES]
 
         def collect() -> set[str]:
             collector.collect(AppliedState("", applied), revisions.pairs(), 0)
@@ -55,8 +53,8 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
 
         instance = start(client, "one")
         client.suspend(NAMESPACE, instance)
-        upstream.commit(edition(2, EXAMPLE))
-        served = {revision(name, edition(2, EXAMPLE)) for name in agents.BOUNDARIES}
+        upstream.commit(edition(2))
+        served = {revision(name, edition(2)) for name in agents.BOUNDARIES}
         until(lambda: {pair.serving for pair in revisions.pairs()} == served)
 
         assert collect() == old | current
@@ -68,7 +66,7 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         assert collect() == old | current
         forked = client.fork(NAMESPACE, checkpoint.id)
         client.send(NAMESPACE, forked.id, "three")
-        assert forked.prepared_revision == revision("coordinator", edition(1, EXAMPLE))
+        assert forked.prepared_revision == revision("coordinator", edition(1))
         assert history(client, forked.id) == ["one", "two", "three"]
 
         delete_everything(client)

@@ -20,7 +20,7 @@ from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
 from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
-from tests.running import copy_example, run, tree
+from tests.running import run, tree
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
@@ -31,8 +31,8 @@ def statuses(cluster: Cluster, name: str) -> dict[str, str]:
 
 
 def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, tmp_path: Path) -> None:
-    old, new = (revision("reviewer", edition(it, V1)) for it in (1, 2))
-    cluster.apply(objects(edition(1, V1), "reviewer"))
+    old, new = (revision("reviewer", edition(it)) for it in (1, 2))
+    cluster.apply(objects(edition(1), "reviewer"))
     assert cluster.revision("reviewer")["status"] == {"observedGeneration": -1}  # Flux keeps waiting.
     replica = Replica(cluster, tmp_path).run()
     all_true = dict.fromkeys(("Accepted", "ResolvedRefs", "Compatible", "Prepared", "Ready"), "True")
@@ -40,7 +40,7 @@ def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, t
     table = cluster.server.kubectl("get", "preparedrevisions", "--namespace", NAMESPACE).out.split("\n")
     assert {"incident-reviewer", "True", old} < set(table[1].split())
 
-    template, lock = objects(edition(2, V1), "reviewer")
+    template, lock = objects(edition(2), "reviewer")
     cluster.apply([lock])
     assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (old, "ActorTemplateNotFound")
     assert "Stalled" not in cluster.conditions("reviewer")
@@ -82,7 +82,7 @@ TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
     "image": (lambda it, _: it["spec"]["containers"][0].update(image="evil"), "ResolvedRefs", "spec digest"),
     "atespace": (lambda it, _: it["spec"]["metadata"].update(atespace="other"), "ResolvedRefs", "modified"),
     "foreign secret": (
-        lambda _, lock: lock.update(objects(edited(edition(2, V1), sealed("reviewer", _foreign_secret)))[-1]),
+        lambda _, lock: lock.update(objects(edited(edition(2), sealed("reviewer", _foreign_secret)))[-1]),
         "ResolvedRefs",
         "another namespace",
     ),
@@ -92,13 +92,13 @@ TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
 @pytest.mark.parametrize("case", TAMPERING)
 def test_tampered_revision_is_never_served(cluster: Cluster, tmp_path: Path, case: str) -> None:
     tamper, condition, message = TAMPERING[case]
-    cluster.apply(objects(edition(1, V1)))
+    cluster.apply(objects(edition(1)))
     replica = Replica(cluster, tmp_path / "old").run()
-    template, lock = objects(edition(2, V1), "reviewer")
+    template, lock = objects(edition(2), "reviewer")
     tamper(template, lock)
     cluster.apply([template, lock])
 
-    assert replica.run().serving("reviewer") == revision("reviewer", edition(1, V1))
+    assert replica.run().serving("reviewer") == revision("reviewer", edition(1))
     found = cluster.conditions("reviewer")
     assert [found[it]["status"] for it in (condition, "Ready", "Stalled")] == ["False", "False", "True"]
     assert message in found["Ready"]["message"]
@@ -109,10 +109,10 @@ def test_tampered_revision_is_never_served(cluster: Cluster, tmp_path: Path, cas
 
 
 def test_output_that_was_moved_to_another_namespace_is_rejected(cluster: Cluster, tmp_path: Path) -> None:
-    moved = objects(edition(1, V1), "reviewer")
+    moved = objects(edition(1), "reviewer")
     for value in moved:
         value["metadata"]["namespace"] = "other"
-    cluster.apply([*moved, *objects(edition(1, V1), "researcher")])
+    cluster.apply([*moved, *objects(edition(1), "researcher")])
 
     limited = Replica(cluster, tmp_path / "limited", namespaces=(NAMESPACE,)).run()
     assert [it.agent for it in limited.controller.index.pairs()] == [agent("researcher")]
@@ -146,7 +146,7 @@ def test_substrates_own_objects_must_be_ready_and_unchanged(cluster: Cluster, tm
 
 
 def test_replicas_that_disagree_do_not_fight(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.apply(objects(edition(1, V1), "reviewer"))
+    cluster.apply(objects(edition(1), "reviewer"))
     healthy, cut_off = Replica(cluster, tmp_path / "a"), Replica(cluster, tmp_path / "b")
     cut_off.substrate.default = DriverUnavailableError("no route", "wait")
     versions = []
@@ -160,7 +160,7 @@ def test_backend_that_cannot_run_a_revision_says_why(cluster: Cluster, tmp_path:
     def check(_revision: PreparedRevision) -> None:
         raise DriverRejectedError("the Secret `model-credentials` is missing", "pass `--secrets`")
 
-    cluster.apply(objects(edition(1, V1), "reviewer"))
+    cluster.apply(objects(edition(1), "reviewer"))
     replica = Replica(cluster, tmp_path)
     vars(replica.substrate)["check"] = check
     replica.run()
@@ -169,7 +169,7 @@ def test_backend_that_cannot_run_a_revision_says_why(cluster: Cluster, tmp_path:
 
 
 def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.apply(objects(edition(1, V1), "reviewer"))
+    cluster.apply(objects(edition(1), "reviewer"))
     served = Replica(cluster, tmp_path / "state").run().serving("reviewer")
     denied = dataclasses.replace(cluster, kubeconfig=cluster.server.write_kubeconfig("denied", "s3cret"))
     restarted = Replica(denied, tmp_path / "state").run()
@@ -180,17 +180,18 @@ def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, t
 
 def test_skills_come_from_the_repository(cluster: Cluster, tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "repository")
-    cluster.apply(objects(edition(1, V1)))
+    cluster.apply(objects(edition(1)))
     skills = RepositorySkills(LocalRepository(upstream.directory, "main"), None, SkillOptions())
-    upstream.commit(edition(2, V1))
+    upstream.commit(edition(2))
     found = Replica(cluster, tmp_path / "state", skills).run().controller.index.serving(agent("coordinator"))
     assert isinstance(found, PreparedRevision)
-    assert found.revision == revision("coordinator", edition(1, V1))
+    assert found.revision == revision("coordinator", edition(1))
     assert found.skills.keys() == found.members[0].skills.keys() != set()
 
 
-def test_text_that_flux_would_substitute_survives(cluster: Cluster, tmp_path: Path) -> None:
-    project = copy_example(tmp_path / "project")
+@pytest.mark.parametrize("example", [V1, V1ALPHA1])
+def test_text_that_flux_would_substitute_survives(cluster: Cluster, example: str, tmp_path: Path) -> None:
+    project = shutil.copytree(REPOSITORY / "examples" / example, tmp_path / "project")
     source = project / "agents/specialists.yaml"
     source.write_text(source.read_text().replace("Review the", "Review ${X} \u00e9 yes <b> the"))
     assert run("render", "--offline", cwd=project).status == 0
@@ -204,8 +205,8 @@ def test_text_that_flux_would_substitute_survives(cluster: Cluster, tmp_path: Pa
 def test_harness_gets_capabilities_unless_another_controller_wrote_them(
     cluster: Cluster, tmp_path: Path
 ) -> None:
-    harness: Any = yaml.safe_load(edition(1, V1)["agents/python-runtime.yaml"])
-    cluster.apply([harness, *objects(edition(1, V1), "reviewer")])
+    harness: Any = yaml.safe_load(edition(1)["agents/python-runtime.yaml"])
+    cluster.apply([harness, *objects(edition(1), "reviewer")])
     replica = Replica(cluster, tmp_path).run()
     status = cluster.get("Harness", HARNESS)["status"]
     assert (list(status), status["capabilities"]["checkpoint"]) == (["capabilities"], True)

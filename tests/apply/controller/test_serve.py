@@ -13,7 +13,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
 from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
-from tests.apply.controller.cluster import V1, Cluster, objects, template_names
+from tests.apply.controller.cluster import Cluster, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 from tests.artifacts.git.backend import git_backend
 from tests.servers import serving
@@ -32,7 +32,7 @@ def write(directory: Path, files: Mapping[str, bytes]) -> Path:
 def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None:
     def sync(number: int) -> None:
         """Apply an edition with Flux's own library, and wait as a pipeline would."""
-        output = write(tmp_path / f"edition-{number}", edition(number, V1)) / "rendered"
+        output = write(tmp_path / f"edition-{number}", edition(number)) / "rendered"
         built = subprocess.check_output([find_program("kubectl"), "kustomize", output], text=True)
         assert (result := cluster.server.flux(built)).status == 0, result.err
         wait_for(lambda: cluster.reason("coordinator") == "Ready")
@@ -42,8 +42,8 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         instance = server.reply("create", *AGENT)["agentInstance"]
         return instance["id"], instance["preparedRevision"]
 
-    old, new = (revision("coordinator", edition(it, V1)) for it in (1, 2))
-    repository = commit(write(tmp_path / "repository", edition(1, V1)))
+    old, new = (revision("coordinator", edition(it)) for it in (1, 2))
+    repository = commit(write(tmp_path / "repository", edition(1)))
     flags = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo")
     with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
         server.until("loaded the applied revisions")
@@ -53,7 +53,7 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         assert served == old
         assert "hello" in server.call("send", first, "hello").out
 
-        commit(write(repository, edition(2, V1)))
+        commit(write(repository, edition(2)))
         server.process.send_signal(signal.SIGHUP)
         server.until("SIGHUP")
         assert create()[1] == old
@@ -69,7 +69,7 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         finally:
             cluster.server.start()
 
-        cluster.delete(objects(edition(1, V1), "coordinator"))
+        cluster.delete(objects(edition(1), "coordinator"))
         wait_for(lambda: "incident-coordinator" not in server.pairs())
         assert "the cluster has no revision" in server.call("create", *AGENT).err
         assert "again" in server.call("send", first, "again").out
@@ -82,16 +82,16 @@ def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     repository, old = (
-        commit(write(tmp_path / "repository", edition(1, V1))),
-        revision("coordinator", edition(1, V1)),
+        commit(write(tmp_path / "repository", edition(1))),
+        revision("coordinator", edition(1)),
     )
     flags = ["--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo"]
     flags += ["--repo", str(repository), "--store", f"sqlite:///{tmp_path}/store.sqlite"]
-    cluster.apply(objects(edition(1, V1)))
+    cluster.apply(objects(edition(1)))
     with running(tmp_path / "first", *flags) as server:
         wait_for(lambda: cluster.reason("coordinator") == "Ready")
         server.reply("create", *AGENT)
-        broken = objects(edition(2, V1), "coordinator")[-1]
+        broken = objects(edition(2), "coordinator")[-1]
         del broken["spec"]["target"]
         cluster.apply([broken])
         wait_for(lambda: cluster.reason("coordinator") == "LockInvalid")
@@ -106,7 +106,7 @@ def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
 
 
 def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> None:
-    files, control, password = edition(1, V1), V1Control(), "a-password-of-the-user"
+    files, control, password = edition(1), V1Control(), "a-password-of-the-user"
     Upstream.make(tmp_path / "served" / "agents").commit(files)
     helper = f"!printf 'username=reader\\npassword={password}\\n'"
     write(tmp_path / "run", {".gitconfig": f'[credential]\n\thelper = "{helper}"\n'.encode()})

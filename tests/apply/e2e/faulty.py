@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import StrEnum
 
-from kagent_apply.backends.substrate.transport import StatusError
+from kagent_apply.backends.channels import StatusError
 from tests.apply.backends.substrate.fake_v1 import V1Control
 
 

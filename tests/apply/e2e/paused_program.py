@@ -13,9 +13,10 @@ from dataclasses import replace
 
 from google.protobuf.message import Message
 
-from kagent_apply.backends.substrate.calls import SystemClock
-from kagent_apply.backends.substrate.transport import GrpcTransport, ReplyT
+from kagent_apply.backends.channels import ReplyT
+from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
+from kagent_apply.background import SystemClock
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.lease import system_clock
 from kagent_apply.instances.service import Operations
@@ -35,7 +36,7 @@ class ObservedTransport:
     """A transport that invokes a callback after each call."""
 
     def __init__(self, address: str, on_call: Callable[[str], None]) -> None:
-        self._transport = GrpcTransport(address, insecure=True)
+        self._transport = GrpcTransport(address)
         self._on_call = on_call
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:

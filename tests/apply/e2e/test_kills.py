@@ -63,7 +63,7 @@ def start_server(
 ) -> Iterator[Any]:
     """Yield a factory for servers with separate state."""
     store, _, substrate = configuration.partition("-")
-    upstream = agents.upstream(tmp_path / "repository", "substrate-v1")
+    upstream = agents.upstream(tmp_path / "repository")
     tokens = tokens_file(tmp_path / "tokens.yaml")
     created: list[KillableServer] = []
 

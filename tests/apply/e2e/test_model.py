@@ -26,7 +26,6 @@ from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 
 pytestmark = pytest.mark.process
 
-EXAMPLE = "substrate-v1"
 CALLERS = 400
 NEVER = "00000000-0000-4000-8000-000000000001"
 
@@ -73,13 +72,13 @@ class Running:
 
     def commit(self, number: int, caller: Client) -> None:
         """Commit another version of the example and wait until it is served."""
-        self.upstream.commit(edition(number, EXAMPLE))
+        self.upstream.commit(edition(number))
         self._assembled.reload()
         self.edition = number
         until(lambda: {pair.serving for pair in caller.call("ListRevisions").message.pairs} == self._wanted())
 
     def _wanted(self) -> set[str]:
-        return {revision(name, edition(self.edition, EXAMPLE)) for name in BOUNDARIES}
+        return {revision(name, edition(self.edition)) for name in BOUNDARIES}
 
 
 @dataclass
@@ -125,7 +124,7 @@ class Machine(RuleBasedStateMachine):
         if known is None:
             assert reply.code == "OK", reply
             created = reply.message.agent_instance
-            assert created.prepared_revision == revision(name, edition(self.running.edition, EXAMPLE))
+            assert created.prepared_revision == revision(name, edition(self.running.edition))
             self.requests[request] = ModelInstance(created.id, name, created.prepared_revision)
         elif known.name != name:
             assert reply.code == "ALREADY_EXISTS"
@@ -233,7 +232,7 @@ class Machine(RuleBasedStateMachine):
 @pytest.fixture
 def running(tmp_path: Path) -> Iterator[Running]:
     """Run a server with SQLite and a fake Substrate."""
-    upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
+    upstream = agents.upstream(tmp_path / "repository")
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
     given: dict[str, Any] = {"repo": str(upstream.directory), "ref": "main", "listen": "127.0.0.1:0"}
     control = V1Control()

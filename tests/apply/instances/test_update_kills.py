@@ -27,14 +27,12 @@ __all__ = ["forking"]
 
 pytestmark = pytest.mark.process
 
-EXAMPLE = "substrate-v1"
-
 
 @pytest.fixture(params=BOTH)
 def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
     """Run the local backend with SQLite, or a fake Substrate with PostgreSQL."""
     settings = {
-        "repo": str(agents.upstream(tmp_path / "repository", EXAMPLE).directory),
+        "repo": str(agents.upstream(tmp_path / "repository").directory),
         "ref": "main",
         "poll": "3600",
         "tokens": str(tokens_file(tmp_path / "tokens", 1)),
@@ -67,11 +65,11 @@ def _is_answered(deployment: Deployment, instance: str, text: str) -> bool:
 
 
 def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deployment) -> None:
-    locks = [read("coordinator", edition(number, EXAMPLE)) for number in (1, 2)]
+    locks = [read("coordinator", edition(number)) for number in (1, 2)]
     instance, sent, revisions = start(deployment.client, "first"), ["first"], [locks[0].revision]
 
     def deploy(number: int) -> None:
-        Upstream(deployment.server.directory / "repository").commit(edition(number + 1, EXAMPLE))
+        Upstream(deployment.server.directory / "repository").commit(edition(number + 1))
 
     def is_served(revision: str) -> bool:
         pairs = deployment.client.list_revisions(NAMESPACE).pairs

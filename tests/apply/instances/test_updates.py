@@ -11,11 +11,12 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
-from kagent_apply.backends.local.driver import LocalDriver, Preview
+from kagent_apply.backends.local.driver import LocalDriver
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import DriverUnavailableError, Reason
 from kagent_apply.model.instance import InstanceName, PreparedRevision
 from kagent_apply.preview.workspace import Workspace
+from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import open_store
@@ -49,7 +50,7 @@ def _serving(state: Path, preview: Preview) -> Iterator[tuple[RunningServer, Cli
 def test_history_is_kept_and_a_checkpoint_keeps_its_revision(
     tmp_path: Path, old: PreparedRevision, new: PreparedRevision
 ) -> None:
-    preview = Preview(old, lambda *_: {})
+    preview = Preview(old)
     with _serving(tmp_path, preview) as (server, client, name):
         client.send(_NAMESPACE, name.id, "before")
         checkpoint = client.create_checkpoint(_NAMESPACE, name.id)
@@ -64,7 +65,7 @@ def test_history_is_kept_and_a_checkpoint_keeps_its_revision(
 def test_other_engine_or_dedicated_agents_are_refused(
     tmp_path: Path, old: PreparedRevision, new: PreparedRevision
 ) -> None:
-    preview = Preview(old, lambda *_: {})
+    preview = Preview(old)
     with _serving(tmp_path, preview) as (server, client, name):
         for members in (new.members[:1], tuple(replace(it, adapter="codex") for it in new.members)):
             preview.revision = replace(new, members=members)
@@ -91,14 +92,14 @@ def test_restart_completes_an_update_that_moved_only_one_actor(
         except RequestError:
             return False
 
-    preview, update = Preview(old, lambda *_: {}), LocalDriver.update
+    preview, update = Preview(old), LocalDriver.update
     with monkeypatch.context() as patch, _serving(tmp_path, preview) as (server, client, name):
         patch.setattr(LocalDriver, "update", move_only_the_root)
         preview.revision = new
         with pytest.raises(OperationError):
             server.update("local", name)
         assert (count_moved(), accepts_message()) == (1, False)
-    with _serving(tmp_path, Preview(old, lambda *_: {})) as (_, client, name):
+    with _serving(tmp_path, Preview(old)) as (_, client, name):
         assert until(accepts_message)
         assert (count_moved(), client.get(_NAMESPACE, name.id).prepared_revision) == (2, new.revision)
     with closing(open_store(store_url(Settings(), tmp_path))) as store:

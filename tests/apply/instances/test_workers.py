@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.backends.substrate.backend import open_driver
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.instances.errors import OperationError
@@ -24,7 +25,6 @@ from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import PoolFullError, StatusCode
 from kagent_apply.model.instance import Instance, State
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.server.components import open_driver
 from tests.apply.backends.substrate.fake_control import FakeControl, Fault
 from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING, V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control

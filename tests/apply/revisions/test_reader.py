@@ -145,7 +145,11 @@ BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
     "carriage returns": (replace_text(LOCK, b"\n", b"\r\n"), ONE),
     "manifest missing": (manifest(lambda _: None), ONE),
     "manifest of another spec": (manifest(lambda data: data.replace(b":80", b":81", 1)), ONE),
-    "manifest with other labels": (
+    "manifest with added labels": (
+        manifest(lambda data: data.replace(b"\nspec:", b"\n  labels:\n    a: b\nspec:")),
+        ONE,
+    ),
+    "v1alpha1: manifest with other labels": (
         manifest(lambda data: data.replace(b"managed-by: kagent", b"managed-by: nobody")),
         ONE,
     ),
@@ -159,7 +163,12 @@ BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
         ),
         ONE,
     ),
-    "forged: no pinned image": (forged("researcher", unpin_pause_image), ONE),
+    "v1alpha1: forged: no pinned image": (forged("researcher", unpin_pause_image), ONE),
+    "v1alpha1: forged: no containers": (forged("researcher", lambda spec: spec.update(containers=[])), ONE),
+    "forged: no pinned image": (
+        forged("researcher", lambda spec: spec["containers"][0].update(image="example.com/runtime:latest")),
+        ONE,
+    ),
     "forged: unknown field": (forged("researcher", lambda spec: spec.update(hostPath="/")), ONE),
     "forged: no containers": (forged("researcher", lambda spec: spec.update(containers=[])), ONE),
     "forged: no boundary": (with_boundaries(lambda _: ()), ONE),
@@ -199,7 +208,8 @@ def test_broken_pair_serves_previous_revision_until_fixed(
     case: str, tmp_path: Path, snapshot: SnapshotAssertion
 ) -> None:
     edit, broken = BROKEN[case]
-    first, second = edition(1), edition(2)
+    example = "incident" if case.startswith("v1alpha1") else "substrate-v1"
+    first, second = edition(1, example), edition(2, example)
     upstream = MemoryRepository()
     upstream.commit(first)
     running = IndexHarness(upstream, tmp_path / "cache").refresh()
@@ -357,7 +367,7 @@ FORGED: dict[str, tuple[Edit, str]] = {
 def test_rejects_forged_revision_with_valid_digests(case: str, tmp_path: Path) -> None:
     edit, expected_text = FORGED[case]
     upstream = MemoryRepository()
-    files = edition(1, "substrate-v1")
+    files = edition(1)
     upstream.commit(edited(files, edit))
     running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(files) == {name: None if name == "researcher" else 0 for name in PAIRS}

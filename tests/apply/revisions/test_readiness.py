@@ -41,7 +41,7 @@ STALLED = {"coordinator": 1, "researcher": 0, "reviewer": 1}
 @pytest.mark.parametrize(
     ("answer", "expected_text"),
     [
-        (False, "may `get` the Secrets"),
+        (False, "room for their CPU and memory limits"),
         (UNAVAILABLE, "unavailable: connection refused"),
         (DENIED, "denied access: it has no role; give it one"),
         (REJECTED, "rejected the revision: the template differs; render again"),
@@ -129,6 +129,13 @@ def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
     running.clock.now += 1000
     running.refresh()
     assert sorted(running.substrate.calls) == sorted(revision(name, edition(1)) for name in PAIRS)
+
+
+def test_unready_v1alpha1_revision_has_its_own_hint(tmp_path: Path) -> None:
+    upstream = MemoryRepository()
+    upstream.commit(edition(1, "incident"))
+    running = IndexHarness(upstream, tmp_path / "cache", Substrate(default=False)).refresh()
+    assert "may `get` the Secrets" in running.problem("researcher")
 
 
 def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:

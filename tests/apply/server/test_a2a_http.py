@@ -18,8 +18,8 @@ from kagent_apply.server.a2a_access import ConversationAccess
 from kagent_apply.server.auth.limits import LimitExceededError
 from kagent_apply.server.auth.model import UnauthenticatedError
 from kagent_apply.server.cards import PublicEndpoint
+from kagent_apply.server.settings import check_settings
 from kagent_apply.server.telemetry.instrumentation import measure_rpc
-from kagent_apply.settings.loader import check_settings
 from kagent_apply.settings.model import Settings
 from kagent_runtime.protocol import text_event
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason

@@ -13,7 +13,7 @@ from kagent_apply.model.errors import DriverDeniedError, DriverUnavailableError
 from kagent_apply.server.auth.access import AccessControl, open_access_control
 from kagent_apply.server.auth.model import Credentials, UnauthenticatedError
 from kagent_apply.server.components import readiness_checks
-from kagent_apply.settings.loader import load_settings
+from kagent_apply.server.settings import load_settings
 from kagent_apply.store.interface import StoreError
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.settings.loader import SETTING_NAMES, ConfigFile, SettingsError, load_settings
+from kagent_apply.server.settings import SETTING_NAMES, ConfigFile, SettingsError, load_settings
 from kagent_apply.settings.model import Settings
 
 FILE = "serve.yaml"
@@ -31,7 +31,7 @@ def load_errors(
 def test_defaults() -> None:
     settings = load()
     assert (settings.repo, settings.ref, settings.listen) == (".", "HEAD", "127.0.0.1:8084")
-    assert settings.embedded
+    assert settings.substrate == "embedded"
     assert not settings.authenticated
 
 
@@ -100,6 +100,10 @@ INVALID: dict[str, dict[str, Any]] = {
     "only-namespaces": {"env": {"KAGENT_APPLY_NAMESPACES": "team"}},
     "namespace-name": {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
     "only-issuer": {"flags": {"oidc_issuer": "https://i"}},
+    "only-substrate-key": {"flags": {"substrate_key": "f", "substrate": "dns:///s:443"}},
+    "token-without-tls": {
+        "flags": {"substrate_token": "f", "substrate_plaintext": True, "substrate": "dns:///s:443"}
+    },
     "only-substrate-ca": {"flags": {"substrate_ca": "f"}},
     "echo-and-substrate": {"flags": {"echo": True, "substrate": "dns:///s:443"}},
     "echo-and-commands": {"flags": {"echo": True, "commands": "f"}},

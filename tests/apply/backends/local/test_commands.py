@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_apply.backends.container import Container, read_container
 from kagent_apply.backends.local.commands import (
     Command,
-    Container,
     InvalidCommandsError,
     Ports,
     Workspace,
@@ -20,7 +20,6 @@ from kagent_apply.backends.local.commands import (
     find_command,
     find_unsafe_variables,
     parse_commands,
-    read_container,
 )
 from kagent_apply.model.errors import DriverRejectedError
 from tests.apply.backends.local.processes import IMAGE

@@ -12,7 +12,7 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-from kagent_apply.backends.substrate.transport import ReplyT, StatusError
+from kagent_apply.backends.channels import ReplyT, StatusError
 from kagent_render.compiler.targets.messages import call_path
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kagent_apply.backends.substrate.transport import StatusError
+from kagent_apply.backends.channels import StatusError
 from kagent_render.compiler.targets.messages import ateapi_june_pb2 as v1alpha1
 from tests.apply.backends.substrate.fake_control import FakeControl
 

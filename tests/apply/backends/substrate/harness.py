@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
@@ -140,7 +140,7 @@ METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
     "delete": ("DeleteActor", lambda driver, actor: driver.delete(actor, TIMEOUT)),
     "delete_template": (
         "DeleteActorTemplate",
-        lambda driver, _: driver.delete_template("team", TEMPLATE, TIMEOUT),
+        lambda driver, _: cast("V1Driver", driver).delete_template("team", TEMPLATE, TIMEOUT),
     ),
     "ping": ("GetAtespace", lambda driver, _: driver.ping(TIMEOUT)),
 }

@@ -12,7 +12,7 @@ from typing import Any
 import grpc
 from google.protobuf.message import DecodeError
 
-from kagent_apply.backends.substrate.transport import StatusError
+from kagent_apply.backends.channels import StatusError
 from tests.apply.backends.substrate.fake_control import CALLER, HANG, Caller, FakeControl
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.backends.driver import ActorState
+from kagent_apply.backends.driver import ActorState, TemplateStore
 from kagent_apply.model.errors import DriverRejectedError
 from tests.apply.backends.substrate.fake_control import Fault, states_in_turn
 from tests.apply.backends.substrate.fake_v1 import V1Control
@@ -272,7 +272,7 @@ def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
     v1alpha1 = make_harness(V1Alpha1Control())
     actor = v1alpha1.create_actor()
     v1alpha1.driver.restrict(actor, member(), 1)
-    v1alpha1.driver.delete_template("team", TEMPLATE, 1)
+    assert not isinstance(v1alpha1.driver, TemplateStore)
     assert not v1alpha1.control.take_calls()
 
 
@@ -290,6 +290,7 @@ def test_delete_template_reads_before_each_attempt(
     v1.driver.prepare(revision(), 1)
     v1.control.calls.clear()
     v1.control.fail("DeleteActorTemplate", *faults)
+    assert isinstance(v1.driver, TemplateStore)
     v1.driver.delete_template("team", TEMPLATE, 10)
     assert v1.control.take_calls() == calls
     assert not v1.control.templates

@@ -6,16 +6,16 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as some
 
+from kagent_apply.backends.channels import StatusError
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
     MAX_TEXT_LENGTH,
     RetryBudget,
-    SystemClock,
     is_safe_name,
     sanitize_text,
     to_driver_error,
 )
-from kagent_apply.backends.substrate.transport import StatusError
+from kagent_apply.background import SystemClock
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import FakeClock
 

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_apply.backends.driver import Actor, ActorDriver, ActorState
-from kagent_apply.backends.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, StatusError
+from kagent_apply.backends.channels import MAX_MESSAGE_BYTES, StatusError
+from kagent_apply.backends.driver import Actor, ActorDriver, ActorState, TemplateStore
+from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
@@ -63,7 +64,8 @@ def test_full_lifecycle(server: type[FakeControl]) -> None:
         suspended = driver.suspend(actor, TIMEOUT)
         assert suspended == driver.actor(NAME, TIMEOUT)
         driver.delete(suspended, TIMEOUT)
-        driver.delete_template("team", member().actor_template, TIMEOUT)
+        if isinstance(driver, TemplateStore):
+            driver.delete_template("team", member().actor_template, TIMEOUT)
         assert driver.actor(NAME, TIMEOUT) is None
 
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.backends.driver import Actor, ActorState
+from kagent_apply.backends.driver import Actor, ActorState, TemplateStore
 from kagent_apply.backends.substrate.v1 import rule_set
 from kagent_apply.model.errors import DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, FakeControl, Fault
@@ -120,7 +120,8 @@ def test_lifecycle_converges_despite_faults(
         assert len(rule_set(rules)) == len(rules) == len(RULES)
     _retry(lambda: harness.driver.delete(harness.driver.suspend(actor, 2), 2))
     assert not harness.control.actors
-    _retry(lambda: harness.driver.delete_template("team", member().actor_template, 2))
+    if isinstance(driver := harness.driver, TemplateStore):
+        _retry(lambda: driver.delete_template("team", member().actor_template, 2))
     assert not getattr(harness.control, "templates", {})
 
 

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 import pytest
 
 from kagent_apply.backends.driver import ActorDriver
+from kagent_apply.backends.registry import select_backend
+from kagent_apply.backends.substrate.backend import open_driver
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
-from kagent_apply.server.components import open_driver
+from kagent_apply.settings.model import Settings
 from tests.apply.backends.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
@@ -105,12 +109,12 @@ def test_every_target_has_driver(target: str) -> None:
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
-@pytest.mark.parametrize(("version", "target"), [("v1", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v1")])
-def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
-    control = V1Control() if version == "v1" else V1Alpha1Control()
-    with pytest.raises(DriverRejectedError, match=f"for the target `{target}` cannot run on Substrate"):
-        _make_driver(version, control).prepare(revision(target=target), 1)
-    assert not control.calls
+@pytest.mark.parametrize(("own", "other"), list(permutations(["ateapi/v1", "ate.dev/v1alpha1"])))
+def test_revision_for_other_target_is_rejected(own: str, other: str) -> None:
+    backend = select_backend(Settings.model_validate({"substrate": "dns:///substrate:443", "target": own}))
+    backend.check_target(own)
+    with pytest.raises(DriverRejectedError, match=f"targets `{other}`"):
+        backend.check_target(other)
 
 
 def test_v1alpha1_identifies_actors_by_name_only() -> None:

@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from opentelemetry.trace import NoOpTracer, Tracer
 
-from kagent_apply.backends.substrate.transport import StatusError
+from kagent_apply.backends.channels import StatusError
 from kagent_apply.errors import ConfigError
 from kagent_apply.server.telemetry.instrumentation import (
     InstrumentedTransport,

@@ -14,8 +14,7 @@ import yaml
 from pydantic import ValidationError
 
 from kagent_apply.errors import ConfigError
-from kagent_apply.settings.loopback import is_loopback_address
-from kagent_apply.settings.model import Settings
+from kagent_apply.settings.model import Settings, config_key, find_exposed_listener, flag_name
 from kagent_render.common.diagnostics.wording import suggest
 
 SETTING_NAMES: Final = tuple(Settings.model_fields)
@@ -63,7 +62,17 @@ def load_settings(
 
 def check_settings(settings: Settings) -> tuple[ConfigError, ...]:
     """Return an error for each incomplete, conflicting or insecure combination of settings."""
-    return (*_check_combinations(settings), *_check_exposure(settings))
+    # Imported late so that `serve --help` works without the `apply` extra.
+    from kagent_apply.backends.registry import check_options, select_backend
+
+    backend = select_backend(settings)
+    given = [name for name, value in settings if value]
+    return (
+        *_check_combinations(settings),
+        *check_options(backend, given),
+        *_check_exposure(settings),
+        *backend.check_settings(),
+    )
 
 
 def _describe_validation_error(
@@ -85,7 +94,6 @@ def _check_combinations(settings: Settings) -> Iterator[ConfigError]:
         ("tls_cert", "tls_key"),
         ("tls_key", "tls_cert"),
         ("tls_client_ca", "tls_cert"),
-        ("substrate_key", "substrate_cert"),
         ("oidc_issuer", "oidc_audiences"),
         ("oidc_audiences", "oidc_issuer"),
         ("oidc_jwks", "oidc_issuer"),
@@ -97,29 +105,6 @@ def _check_combinations(settings: Settings) -> Iterator[ConfigError]:
         if getattr(settings, name) and not getattr(settings, other):
             yield ConfigError(
                 f"`{flag_name(name)}` requires `{flag_name(other)}`", f"also set `{flag_name(other)}`"
-            )
-    for name in (
-        "substrate_ca",
-        "substrate_cert",
-        "substrate_token",
-        "substrate_plaintext",
-        "substrate_router",
-    ):
-        if getattr(settings, name) and settings.embedded:
-            yield ConfigError(
-                f"`{flag_name(name)}` requires an external Substrate", "set `--substrate` to its address"
-            )
-    for name in ("commands", "echo", "secrets", "model", "base_url"):
-        if getattr(settings, name) and not settings.embedded:
-            yield ConfigError(
-                f"`{flag_name(name)}` requires `--substrate embedded`", f"remove `{flag_name(name)}`"
-            )
-    if settings.echo and settings.commands:
-        yield ConfigError("`--echo` cannot be used with `--commands`", "remove one of them")
-    for name in ("substrate_ca", "substrate_cert", "substrate_token"):
-        if settings.substrate_plaintext and getattr(settings, name):
-            yield ConfigError(
-                f"`--substrate-plaintext` cannot be used with `{flag_name(name)}`", "remove one of them"
             )
 
 
@@ -133,16 +118,6 @@ class RawValue:
 
 Layer = dict[str, RawValue]
 """The values from one source, keyed by setting name."""
-
-
-def flag_name(name: str) -> str:
-    """Return a setting's flag, such as `--tls-cert` for `tls_cert`."""
-    return f"--{config_key(name)}"
-
-
-def config_key(name: str) -> str:
-    """Return a setting's key in the configuration file, such as `tls-cert` for `tls_cert`."""
-    return name.replace("_", "-")
 
 
 def _read_flags(values: Mapping[str, Any]) -> Layer:
@@ -227,15 +202,9 @@ def _read_node(node: yaml.Node) -> Any:
 
 
 def _check_exposure(settings: Settings) -> Iterator[ConfigError]:
-    """Require TLS, authentication and Substrate's sandboxes if other machines can reach the server."""
-    for name in ("listen", "http_listen", "tools_listen"):
-        if not is_loopback_address(getattr(settings, name)):
-            # The first exposed address has the strictest requirements.
-            yield from _check_exposed(settings, name)
-            return
-
-
-def _check_exposed(settings: Settings, name: str) -> Iterator[ConfigError]:
+    """Require TLS and authentication if other machines can reach the server."""
+    if (name := find_exposed_listener(settings)) is None:
+        return
     exposed, for_actors = f"a non-loopback `{flag_name(name)}` address", name == "tools_listen"
     if not settings.tls_cert and not (for_actors and settings.tools_plaintext):
         yield ConfigError(
@@ -244,6 +213,3 @@ def _check_exposed(settings: Settings, name: str) -> Iterator[ConfigError]:
     if not settings.authenticated and not for_actors:
         methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
         yield ConfigError(f"{exposed} requires authentication", f"set {methods}, or listen on `127.0.0.1`")
-    if settings.embedded:
-        hint = "the local backend does not isolate agents; set `--substrate`, or listen on `127.0.0.1`"
-        yield ConfigError(f"{exposed} requires an external Substrate", hint)

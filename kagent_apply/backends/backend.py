@@ -1,0 +1,127 @@
+"""The interface through which a backend supplies its settings, its checks and its driver."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, ClassVar, Literal, Protocol
+from urllib.parse import urlsplit
+
+from kagent_apply.backends.channels import Headers, Transport
+from kagent_apply.backends.driver import ActorDriver
+from kagent_apply.errors import ConfigError
+from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.revisions.status import Revisions
+from kagent_apply.settings.model import Settings
+from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
+from kagent_runtime.config import ServerParams
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """A replacement URL for an MCP server. With `keeps_secrets`, the server's Secrets are sent there too."""
+
+    url: str
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    keeps_secrets: bool = False
+
+    def replace(self, server: ServerParams, *, sse: bool) -> tuple[ServerParams, bool]:
+        """Return `server`'s settings with this endpoint's URL and headers, and whether to use SSE."""
+        headers = {
+            name: value
+            for name, value in server.headers.items()
+            if (self.keeps_secrets or CREDENTIAL_PREFIX not in value) and name.lower() not in self.headers
+        }
+        path, old = urlsplit(self.url).path, urlsplit(server.url).path
+        changes = {"url": self.url, "headers": {**headers, **self.headers}}
+        return server.model_copy(update=changes), sse if path == old else path.endswith("/sse")
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One result of a check. `hint` says how to fix a failure, or how to make a skipped check possible."""
+
+    outcome: Literal["ok", "failed", "skipped"]
+    message: str
+    hint: str | None = None
+
+
+Findings = Iterator[Finding]
+
+
+ListPools = Callable[[], Sequence[Mapping[str, Any]]]
+"""Returns the cluster's WorkerPool objects, or raises ApplyError."""
+
+
+@dataclass(frozen=True, slots=True)
+class DriverContext:
+    """What the server offers to a driver.
+
+    Attributes:
+        directory: Where the driver may keep files.
+        tools_url: The URL at which actors call their Dedicated sub-agents.
+        mcp_servers: The replacement of each MCP server, by name. None leaves the server out.
+        instrument: Wraps a connection, to record metrics and traces for each call.
+        headers: Returns the trace context to send with a call.
+    """
+
+    directory: Path
+    tools_url: str = ""
+    mcp_servers: Mapping[str, Endpoint | None] = field(default_factory=dict)
+    instrument: Callable[[Transport], Transport] = lambda transport: transport
+    headers: Headers = tuple
+
+
+class Backend(Protocol):
+    """A place where actors run. `registry.py` lists the implementations, which override these defaults."""
+
+    options: ClassVar[Sequence[str]]
+    """The options of `serve` that only this backend accepts, such as `base_url`."""
+    health_message: str
+    """What `doctor` reports if the driver answers."""
+    idle_seconds: float = 900.0
+    """The default of `--idle-timeout`."""
+    approval_seconds: float = 0.0
+    """How long an idle actor stays awake for an approval, which is valid only in its MCP session."""
+    has_worker_pool: bool = False
+    """Whether actors share a limited number of workers, which must first boot each ActorTemplate."""
+    tools_use_tls: bool = False
+    """Whether actors expect the server's certificate on `--tools-listen`."""
+    waits_for_revisions: bool = False
+    """Whether the server loads all revisions and skills before it accepts requests."""
+    uses_saved_options: bool = False
+    """Whether the options saved by `kagent-apply defaults` apply."""
+
+    def __init__(self, settings: Settings) -> None: ...
+
+    @staticmethod
+    def reject_option(flag: str) -> ConfigError:
+        """Build the error for using one of `options` with another backend."""
+
+    def check_settings(self) -> Iterator[ConfigError]:
+        """Yield an error for each combination of settings that is invalid or insecure on this backend."""
+
+    def describe(self) -> str:
+        """Say where agents run, for the server's banner."""
+
+    def open_driver(self, context: DriverContext) -> ActorDriver:
+        """Create the driver, which the caller must close. Raises ApplyError or OSError."""
+
+    def check_target(self, target: str) -> None:
+        """Raise DriverRejectedError if revisions that were rendered for `target` cannot run here."""
+
+    def label_revisions(self, revisions: Revisions) -> Revisions:
+        """Return `revisions` with this backend's labels for new instances. Call `open_driver` first."""
+        return revisions
+
+    def reload(self) -> None:
+        """Read again the files that the driver does not watch. Call `open_driver` first."""
+
+    def doctor_checks(
+        self,
+        revisions: Mapping[str, PreparedRevision],  # noqa: ARG002
+        list_pools: ListPools,  # noqa: ARG002
+    ) -> Mapping[str, Findings]:
+        """Return extra checks by name. Each runs when it is iterated, and may raise ApplyError."""
+        return {}

@@ -1,0 +1,74 @@
+"""Read the container of a committed ActorTemplate."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any, Final
+
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
+
+_DEFAULT_READY_SECONDS: Final = 30
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """The parts of an ActorTemplate that the server uses.
+
+    Attributes:
+        ready_path: The HTTP path of the readiness probe, or an empty string if there is no probe.
+        ready_seconds: The time that the process has to pass the probe.
+    """
+
+    image: str
+    args: Sequence[str] = ()
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    ready_path: str = ""
+    ready_seconds: int = _DEFAULT_READY_SECONDS
+    command: Sequence[str] = ()
+
+    @property
+    def runs_kagent_runtime(self) -> bool:
+        """Whether the command is kagent-runtime, which can restore its turns from the store."""
+        return any(word.rpartition("/")[2] == "kagent-runtime" for word in self.command)
+
+
+@lru_cache(maxsize=256)
+def read_container(manifest: bytes) -> Container:
+    """Read the container of an ActorTemplate in any Substrate API version.
+
+    A variable that refers to a Secret gets a placeholder. A variable that names a file in one of Substrate's
+    `systemInfo` volumes, such as a CA bundle, is omitted, because the file does not exist on this machine.
+
+    Raises:
+        DriverRejectedError: The manifest is invalid, or has several containers.
+    """
+    try:
+        document: Any = read_yaml(manifest)[0].value
+        spec = document["spec"]
+        (container,) = spec["containers"]
+        system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
+        absent = tuple(
+            mount["mountPath"] for mount in container.get("volumeMounts", ()) if mount["name"] in system
+        )
+        variables = {
+            str(entry["name"]): PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
+            for entry in container.get("env", ())
+        }
+        probe = container.get("wakeupProbe") or container.get("readyz") or {}
+        return Container(
+            str(container["image"]),
+            tuple(map(str, container.get("args", ()))),
+            {name: value for name, value in variables.items() if not value.startswith(absent)},
+            str(probe["httpGet"].get("path", "/readyz")) if probe else "",
+            int(probe.get("timeoutSeconds") or _DEFAULT_READY_SECONDS),
+            tuple(map(str, container.get("command", ()))),
+        )
+    except (YAMLInvalidError, LookupError, TypeError, AttributeError, ValueError):
+        raise DriverRejectedError(
+            "the committed ActorTemplate does not have exactly one valid container",
+            "render the agent again and commit the output",
+        ) from None

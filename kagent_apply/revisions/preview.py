@@ -1,0 +1,31 @@
+"""Serve a revision that is not committed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.status import NotServed, PairStatus
+
+
+@dataclass(slots=True)
+class Preview:
+    """Serves the one revision that `kagent-apply run` compiled from the working tree, until a `/reload`."""
+
+    revision: PreparedRevision
+
+    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
+        """Return the previewed revision, or `NotServed` if `agent` names a different agent."""
+        if agent != self.revision.agent:
+            return NotServed("this server runs a different agent", "start another `kagent-apply run`")
+        return self.revision
+
+    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
+        """Return a list with the previewed agent's status, or an empty list for another namespace."""
+        status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
+        return [status] if namespace in (None, status.agent.namespace) else []
+
+    def problem(self) -> str:
+        """Report no Git error, because a preview does not read a Git ref."""
+        return ""
