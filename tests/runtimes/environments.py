@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -12,9 +13,6 @@ from kagent_render.compiler.lock.model import Lock
 Secrets = Mapping[tuple[str, str], str]
 """Maps (Secret name, key) to a value."""
 
-
-LOOPBACK_NAME = "loopback.example.com"
-"""Stands for 127.0.0.1 in manifests, because an egress rule cannot name an IP address."""
 
 UNKNOWN = "some-secret"
 """The value of any Secret that a test does not define."""
@@ -28,10 +26,7 @@ def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]
         assert isinstance(lock, Lock)
         for boundary in lock.boundaries:
             container = read_container((path.parent / boundary.manifest).read_bytes())
-            env = {
-                name: value.replace(LOOPBACK_NAME, "127.0.0.1")
-                for name, value in container.environment.items()
-            }
+            env = {name: _restore_loopback(value) for name, value in container.environment.items()}
             # No egress gateway adds the credentials here, so they replace their placeholders.
             for credential in lock.credentials:
                 if credential.boundary == boundary.path:
@@ -39,3 +34,15 @@ def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]
                     env[credential.env] = secrets.get((credential.name, credential.key), UNKNOWN)
             found[env["KAGENT_NAME"]] = env
     return found
+
+
+def name_loopback(manifests: str) -> str:
+    """Give each loopback port a host name, which `actor_environments` turns back into the address.
+
+    An egress rule cannot name an IP address, and servers with different Secrets need different names.
+    """
+    return re.sub(r"//127\.0\.0\.1:(\d+)", r"//port-\1.example.com:\1", manifests)
+
+
+def _restore_loopback(value: str) -> str:
+    return re.sub(r"//port-\d+\.example\.com:", "//127.0.0.1:", value)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
 from tests.running import run
-from tests.runtimes.environments import LOOPBACK_NAME
+from tests.runtimes.environments import name_loopback
 from tests.runtimes.repository import CONFIG, harness
 
 SECRETS = {("llm", "token"): "key-of-the-model", ("mcp", "token"): "Bearer key-of-the-server"}
@@ -112,15 +112,15 @@ spec:
 """
 
 
-def render(root: Path, *manifests: str, variant: str = "python", allow_everything: bool = False) -> Path:
+def render(
+    root: Path, *manifests: str, variant: str = "python", allow_everything: bool = False, config: str = CONFIG
+) -> Path:
     """Render for kagent-runtime, or for a runtime whose capability record rejects nothing."""
-    config = CONFIG
     if allow_everything:
         (root / "record.yaml").write_text(_OTHER_RUNTIME)
         config += "  capabilities: [record.yaml]\n"
     (root / "kagent-render.yaml").write_text(config)
-    text = "".join(manifests).replace("//127.0.0.1", f"//{LOOPBACK_NAME}")
-    (root / "agents.yaml").write_text(harness(variant) + text)
+    (root / "agents.yaml").write_text(harness(variant) + name_loopback("".join(manifests)))
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
     return root

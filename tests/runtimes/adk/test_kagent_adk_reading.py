@@ -14,6 +14,7 @@ from tests.compiler.boundaries import skill
 from tests.runtimes.adk.environment import run_script
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.python_manifests import agent, manifest, mcp, render, template
+from tests.runtimes.repository import V1ALPHA1_CONFIG
 from tests.vendored import vendor_package
 
 pytestmark = pytest.mark.server
@@ -87,6 +88,7 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
         manifest("RemoteMCPServer", "sse", _SERVER.format("SSE")),
         lead,
         allow_everything=True,
+        config=V1ALPHA1_CONFIG,
     )
     actors = actor_environments(root, defaultdict(str))
     names = [*models, "lead"]
