@@ -62,8 +62,9 @@ def cluster_source(repository: Repository, server: ApiServer) -> Source:
     for kind in ("PreparedRevision", "PreparedActorTemplate"):
         server.define(shipped_crd(kind))
     apply()
-    api = Kubernetes(load_configuration(server.kubeconfig, {}), ())
-    return Source(lambda: ClusterSource(api, None), apply)
+    configuration = load_configuration(server.kubeconfig, {})
+    # A client remembers what it has listed, so each first load needs a new one.
+    return Source(lambda: ClusterSource(Kubernetes(configuration), None), apply)
 
 
 def first_load(repository: Repository, source: Source, directory: Path) -> Callable[[], float]:

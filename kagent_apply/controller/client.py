@@ -25,6 +25,10 @@ _TIMEOUTS: Final = (10.0, 30.0)
 """Seconds to connect, and to wait for data."""
 
 _PAGE_SIZE: Final = 500
+_METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+_MAX_SINGLE_READS: Final = 20
+"""If more objects than this have changed, they are all listed again."""
+
 _POD_TOKEN: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 
 Object = dict[str, Any]
@@ -71,15 +75,22 @@ class Kubernetes:
     def __init__(self, configuration: client.Configuration, namespaces: Sequence[str] = ()) -> None:
         self._api: Any = client.CustomObjectsApi(client.ApiClient(configuration))
         self._namespaces = namespaces
+        self._listed: dict[tuple[Resource, str], Sequence[Object]] = {}
 
     def list(self, resource: Resource) -> Sequence[Object] | None:
-        """Return all objects of a resource, or None if its CRD is not installed."""
+        """Return all objects of a resource, or None if its CRD is not installed.
+
+        Unchanged objects are shared between calls, so update one only with a response of the API server.
+        """
         for version in resource.versions:
             try:
-                return list(self._list(resource, version))
+                values = self._list_again(resource, version, self._listed.get((resource, version), ()))
             except KubernetesError as error:
                 if error.status != HTTPStatus.NOT_FOUND:
                     raise
+            else:
+                self._listed[resource, version] = values
+                return values
         return None
 
     def patch_status(self, resource: Resource, value: Object, status: Mapping[str, Any]) -> Object:
@@ -111,15 +122,44 @@ class Kubernetes:
         )
         return all(_call(verb, resource, partial(review, body))["status"]["allowed"] for body in bodies)
 
-    def _list(self, resource: Resource, version: str) -> Iterator[Object]:
+    def _list_again(self, resource: Resource, version: str, previous: Sequence[Object]) -> Sequence[Object]:
+        """List the objects, but download only those that differ from `previous`.
+
+        Locks are large and rarely change between polls. A watch would be cheaper still, but it can lag, and
+        garbage collection must not act on an outdated list.
+        """
+        read = partial(self._list, resource, version)
+        if not previous:
+            return list(read(self._namespaces))
+        known = {_identify_version(value): value for value in previous}
+        current = list(read(self._namespaces, _headers={"Accept": _METADATA_ONLY}))
+        if sum(_identify_version(item) not in known for item in current) > _MAX_SINGLE_READS:
+            return list(read(self._namespaces))
+        values: list[Object] = []
+        for item in current:
+            if unchanged := known.get(_identify_version(item)):
+                values.append(unchanged)
+            else:
+                # This needs no `get` permission, and yields nothing if the object has just been deleted.
+                namespace, name = object_key(item)
+                values += read([namespace], field_selector=f"metadata.name={name}")
+        return values
+
+    def _list(
+        self, resource: Resource, version: str, namespaces: Sequence[str], **options: Any
+    ) -> Iterator[Object]:
         in_namespace, group, plural = self._api.list_namespaced_custom_object, resource.group, resource.plural
-        requests = [partial(in_namespace, group, version, name, plural) for name in self._namespaces]
+        requests = [partial(in_namespace, group, version, name, plural) for name in namespaces]
         for request in requests or [partial(self._api.list_cluster_custom_object, group, version, plural)]:
             token = None
             while token != "":
-                page = _call("list", resource, request, limit=_PAGE_SIZE, _continue=token)
-                yield from page["items"]
+                page = _call("list", resource, request, limit=_PAGE_SIZE, _continue=token, **options)
+                yield from page["items"] or ()  # An empty list of metadata is `null`.
                 token = page["metadata"].get("continue", "")
+
+
+def _identify_version(value: Object) -> tuple[str, str]:
+    return value["metadata"]["uid"], value["metadata"]["resourceVersion"]
 
 
 def _address(resource: Resource, value: Object) -> tuple[str, ...]:
