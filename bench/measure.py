@@ -49,7 +49,7 @@ class Size:
 
     templates: int = 1000
     factor: int = 10
-    rounds: int = 7
+    rounds: int = 5
     plugins: int = 50
 
 
