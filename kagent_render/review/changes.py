@@ -1,20 +1,19 @@
 """Compare an agent's properties (see `Fact`) in two versions, and classify each difference.
 
-Locks record a digest of each manifest field. Comparing those catches edits that no `Fact` describes.
+The property's topic decides (see `topics.py`), or for a plain setting, its field (see `fields.py`).
 """
 
 from __future__ import annotations
 
 import dataclasses
 import hashlib
-from collections.abc import Collection, Iterable, Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.wording import format_size
-from kagent_render.compiler.agentplugin.lock import AgentLock
-from kagent_render.compiler.lock.model import Lock, external_flags
 from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review import topics
@@ -25,7 +24,6 @@ from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
 
 FactsByKey = Mapping[tuple[str, str, str], Fact]
-TopicsByField = Mapping[str, Collection[Topic]]
 
 MAX_VALUE_CHARS: Final = 300
 """The length at which the review truncates a changed value for display."""
@@ -39,69 +37,6 @@ HIDDEN_CHANGE_NOTE: Final = "the change is in a redacted or truncated part of th
 UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so its digest in the lock is unverified"
 CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files are not cached or vendored"
 
-# The topics that fully describe each manifest field. If a listed field changes but none of its topics do,
-# the edit has no effect. An edit to an unlisted field has an unknown effect.
-_HARNESS_TOPICS: Final[TopicsByField] = {
-    "workload": (topics.IMAGE, topics.COMMAND),
-    "env": (topics.VARIABLE, topics.CREDENTIAL),
-    "substrate": (topics.SUBSTRATE,),
-    "allowedAgentTemplates": (),
-    **dict.fromkeys(("python", "byo", "claude", "codex"), (topics.VARIANT,)),
-    "kagent": (topics.VARIANT, topics.MEMORY, topics.LIMIT, topics.TUNING, topics.MODEL, topics.PROMPT),
-}
-_TEMPLATE_TOPICS: Final[TopicsByField] = {
-    "description": (topics.DESCRIPTION,),
-    "modelConfig": (topics.MODEL, topics.ENDPOINT, topics.SETTING),
-    "systemPrompt": (topics.PROMPT,),
-    "systemPromptFrom": (topics.PROMPT,),
-    "promptTemplate": (topics.PROMPT,),
-    "tools": (
-        topics.TOOL,
-        topics.APPROVAL,
-        topics.SERVER,
-        topics.AGENT,
-        topics.ISOLATION,
-        topics.DESCRIPTION,
-    ),
-    "skills": (topics.SKILL, topics.SOURCE),
-    "plugins": (topics.SKILL, topics.SOURCE, topics.PACKAGE),
-    "harnesses": (),
-    **dict.fromkeys(("outputSchema", "outputSchemaFrom", "outputSchemaStrict"), (topics.OUTPUT_SCHEMA,)),
-}
-_POLICY_TOPICS: Final = (topics.HOST, topics.CREDENTIAL, topics.BINDING)
-_V1_AGENT_TOPICS: Final[TopicsByField] = {
-    "template": {topic for group in _TEMPLATE_TOPICS.values() for topic in group},
-    "harnessRef": (),
-    "egressPolicyRefs": _POLICY_TOPICS,
-}
-_CONNECTION_TOPICS: Final = (topics.TLS, topics.LIMIT, topics.SETTING, topics.CREDENTIAL)
-_SERVER_TOPICS: Final = (*_CONNECTION_TOPICS, topics.SERVER, topics.HEADER, topics.DESCRIPTION)
-_INPUT_TOPICS: Final[TopicsByField] = {
-    "ModelConfig": (*_CONNECTION_TOPICS, topics.MODEL, topics.ENDPOINT, topics.TUNING),
-    "RemoteMCPServer": _SERVER_TOPICS,
-    "MCPServer": _SERVER_TOPICS,
-    "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT, topics.OUTPUT_SCHEMA),
-    "EgressPolicy": _POLICY_TOPICS,
-    **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
-    "RenderConfig": (
-        topics.ADDRESS,
-        topics.SUBSTRATE,
-        topics.IMAGE,
-        topics.HOST,
-        topics.S3_ENDPOINT,
-        topics.LIMIT,
-    ),
-}
-_AGENT_TOPICS: Final = (topics.SETTING, topics.LIMIT)
-_PLUGIN_TOPICS: Final[TopicsByField] = {
-    "agentRef": (topics.PLUGIN,),
-    "image": (topics.IMAGE, topics.REFERENCE),
-    "imagePullPolicy": (topics.PULL_POLICY,),
-    "targetProfile": (topics.PROFILE,),
-    "env": (topics.VARIABLE, topics.CREDENTIAL),
-    "config": (topics.CONFIG_KEY,),
-}
-
 
 class ChangeKind(StrEnum):
     """Whether something was added, removed or changed."""
@@ -109,6 +44,13 @@ class ChangeKind(StrEnum):
     ADDED = "added"
     REMOVED = "removed"
     CHANGED = "changed"
+
+    @classmethod
+    def between(cls, old: object, new: object) -> ChangeKind:
+        """Return how something changed. It is None in a version that lacks it."""
+        if (old is None) == (new is None):
+            return cls.CHANGED
+        return cls.ADDED if old is None else cls.REMOVED
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +74,7 @@ class Change:
         path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
         before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
         after: The new value, in the same form.
-        note: Explains why part of the change cannot be shown.
+        note: Explains why part of the change cannot be shown or verified. That makes a widening risky.
         lock_only: The change appears in the committed locks, but not in the source manifests.
         detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.
@@ -145,8 +87,8 @@ class Change:
     name: str
     kind: ChangeKind
     effect: Effect
-    before: str | None
-    after: str | None
+    before: str | None = None
+    after: str | None = None
     patches: tuple[Patch, ...] = ()
     note: str = ""
     lock_only: bool = False
@@ -159,39 +101,37 @@ class Change:
     @property
     def widens(self) -> bool:
         """Whether the change gives the agent more access."""
-        return self.effect == "widens"
+        return self.effect is Effect.WIDENS
 
 
-def widening(topic: Topic, name: str, kind: ChangeKind = ChangeKind.CHANGED, note: str = "") -> Change:
-    """Create a change that counts as widening because its effect is unknown."""
-    return Change(topic, "", name, kind, Effect.WIDENS, None, None, note=note)
+def unconfirmed(topic: Topic, name: str, kind: ChangeKind = ChangeKind.CHANGED, note: str = "") -> Change:
+    """Create a change that fails both gates, because its effect is unknown."""
+    return Change(topic, "", name, kind, Effect.WIDENS, note=note, is_risky=True)
 
 
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:
-    """Compare an agent's old and new properties, and return the differences, widening ones first.
-
-    Removing a whole server, sandbox or agent never widens access, and adding one never narrows it. For
-    example, removing a timeout normally widens access, but not if its server is removed too.
-    """
+    """Compare an agent's old and new properties, and return the differences, widening ones first."""
     old, new = _index_facts(before), _index_facts(after)
     old, new = _expand_all_tools(old, new), _expand_all_tools(new, old)
     old_scopes = {fact.scope for fact in old.values()}
     new_scopes = {fact.scope for fact in new.values()}
-    old_credentials = {(fact.path, fact.value) for fact in old.values() if fact.topic == CREDENTIAL}
-    changes = [
-        *(
-            _classify_added(fact, old_scopes, old_credentials)
-            for fact in _unmatched_facts(new, old, old_scopes)
-        ),
-        *(
-            _classify_removed(fact, new_scopes)
-            for fact in _unmatched_facts(old, new, new_scopes)
-            # Nobody needs to read the prompt of an agent that is gone, or the definition of such a tool.
-            if (fact.parent or fact.scope in new_scopes or not fact.topic.is_text)
-            and fact.topic != topics.DEFINITION
-        ),
-        *_classify_changed(old, new),
-    ]
+    changes = []
+    for fact in _unmatched_facts(new, old, old_scopes):
+        effect = _classify_added(fact, old, is_new_scope=fact.scope not in old_scopes)
+        changes.append(_make_change(None, fact, effect))
+    for fact in _unmatched_facts(old, new, new_scopes):
+        is_scope_gone = fact.scope not in new_scopes
+        # The prompt of an agent that is gone is not worth reading, nor is the definition of such a tool.
+        if (is_scope_gone and fact.topic.is_text and not fact.parent) or fact.topic == topics.DEFINITION:
+            continue
+        effect = _apply_rule(fact, None)
+        # A removed header may have restricted a server, but that cannot matter once the server is gone too.
+        if is_scope_gone and effect is Effect.WIDENS:
+            effect = Effect.NEUTRAL
+        changes.append(_make_change(fact, None, effect))
+    for key in old.keys() & new.keys():
+        if (old[key].value, old[key].fingerprint) != (new[key].value, new[key].fingerprint):
+            changes.append(_make_change(old[key], new[key], _apply_rule(old[key], new[key])))
     if any(change.topic == topics.IMAGE_VOLUMES and change.widens for change in changes):
         # A newer operator still installs the plugins, whatever this project's settings say.
         changes = [
@@ -242,10 +182,7 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
     for fact in facts:
         other = by_key.setdefault(fact.key, fact)
         if (other.value, other.fingerprint) != (fact.value, fact.fingerprint):
-            value, fingerprint = (
-                " | ".join(pair)
-                for pair in ((other.value, fact.value), (other.fingerprint, fact.fingerprint))
-            )
+            value, fingerprint = f"{other.value} | {fact.value}", f"{other.fingerprint} | {fact.fingerprint}"
             by_key[fact.key] = replace(fact, value=value, fingerprint=fingerprint, field=None)
     return by_key
 
@@ -268,49 +205,37 @@ def change_sort_key(change: Change) -> tuple[object, ...]:
     return not change.widens, not change.is_critical, change.path, RANK[change.topic.name], change.name
 
 
-def _classify_field(old: Fact | None, new: Fact | None) -> Effect | None:
-    """Classify a setting by the table in `fields.py`. Return None for any other property."""
-    facts = [fact for fact in (old, new) if fact]
-    if not facts[0].field or any(fact.topic != topics.SETTING or not fact.field for fact in facts):
-        return None
-    before, after = (fact.field[1] if fact and fact.field else None for fact in (old, new))
-    return combine(change.effect for change in compare_fields(before, after, facts[0].field[0]))
+def _apply_rule(old: Fact | None, new: Fact | None) -> Effect:
+    """Return the effect of a change by itself. A fact is None in the version that lacks it."""
+    present = [fact for fact in (old, new) if fact]
+    if present[0].field and all(fact.topic == topics.SETTING and fact.field for fact in present):
+        path, _ = present[0].field
+        before, after = (fact.field[1] if fact and fact.field else None for fact in (old, new))
+        return combine(change.effect for change in compare_fields(before, after, path))
+    rule = present[0].topic.rule
+    if old is None or new is None:
+        return rule.added if new else rule.removed
+    return rule.changed if isinstance(rule.changed, Effect) else rule.changed(old.value, new.value)
 
 
-def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
-    """Decide how a property that exists only in the new version affects the agent's access.
-
-    Injecting a credential into a request header is neutral if the runtime already had that credential.
-    """
-    effect = _classify_field(None, fact) or fact.topic.rule.added.classify("", fact.value)
-    if fact.topic == BINDING and any(
-        path == fact.path and value and fact.value.endswith(value) for path, value in credentials
-    ):
-        effect = Effect.NEUTRAL
-    if fact.scope not in old_scopes and (effect is Effect.NARROWS or fact.topic == LIMIT):
-        effect = Effect.NEUTRAL
-    return _make_change(None, fact, ChangeKind.ADDED, effect)
-
-
-def _classify_removed(fact: Fact, new_scopes: set[str]) -> Change:
-    effect = _classify_field(fact, None) or fact.topic.rule.removed.classify(fact.value, "")
-    if fact.scope not in new_scopes and effect is Effect.WIDENS:
-        effect = Effect.NEUTRAL
-    return _make_change(fact, None, ChangeKind.REMOVED, effect)
+def _classify_added(fact: Fact, old: FactsByKey, *, is_new_scope: bool) -> Effect:
+    effect = _apply_rule(None, fact)
+    # The restrictions of a new server or agent take nothing away, and replace no earlier default.
+    if is_new_scope and (effect is Effect.NARROWS or fact.topic == LIMIT):
+        return Effect.NEUTRAL
+    # Until a first `maxTokens`, the length of an answer was up to the model, whose choice is neutral too.
+    if fact.topic == LIMIT and fact.name.endswith("Tokens") and re.fullmatch(r"[1-9]\d*", fact.value):
+        return Effect.NEUTRAL
+    # A runtime that could read a Secret could already put it in any header.
+    if fact.topic == BINDING:
+        readable = [held.value for held in old.values() if (held.topic, held.path) == (CREDENTIAL, fact.path)]
+        if any(secret and fact.value.endswith(secret) for secret in readable):
+            return Effect.NEUTRAL
+    return effect
 
 
-def _classify_changed(old: FactsByKey, new: FactsByKey) -> Iterator[Change]:
-    for key in old.keys() & new.keys():
-        before, after = old[key], new[key]
-        if (before.value, before.fingerprint) != (after.value, after.fingerprint):
-            effect = _classify_field(before, after) or before.topic.rule.changed.classify(
-                before.value, after.value
-            )
-            yield _make_change(before, after, ChangeKind.CHANGED, effect)
-
-
-def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: Effect) -> Change:
-    fact = new or old
+def _make_change(old: Fact | None, new: Fact | None, effect: Effect) -> Change:
+    fact, kind = new or old, ChangeKind.between(old, new)
     assert fact is not None
     before, after = display_value(old), display_value(new)
     same = kind is ChangeKind.CHANGED and before == after
@@ -322,15 +247,24 @@ def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: E
         before, after, same = None, None, False
         adds_redacted_text = f"+{REDACTED_LINE}" in lines
     note = HIDDEN_CHANGE_NOTE if same and before != REDACTED else ""
+    # Text is neutral because a reviewer reads it. An author could hide an instruction on a line that looks
+    # like a credential, or in invisible characters.
     if adds_redacted_text:
         effect, note = Effect.WIDENS, REDACTED_ADDITION_NOTE
     if new and adds_hidden_text(old.value if old else "", new.value):
         effect, note = Effect.WIDENS, HIDDEN_TEXT_NOTE
-    change = Change(fact.topic, fact.path, fact.name, kind, effect, before, after, patches, note)
-    return replace(
-        change,
+    return Change(
+        fact.topic,
+        fact.path,
+        fact.name,
+        kind,
+        effect,
+        before,
+        after,
+        patches,
+        note,
         detail=fact.detail,
-        is_critical=fact.is_critical and change.widens,
+        is_critical=fact.is_critical and effect is Effect.WIDENS,
         needs_approval=fact.needs_approval,
     )
 
@@ -349,73 +283,6 @@ def display_value(fact: Fact | None) -> str | None:
     return REDACTED if looks_like_credential("", value) else value
 
 
-@dataclass(frozen=True, slots=True)
-class TrackedField:
-    """The digest of a manifest field, for detecting edits that the review would otherwise miss.
-
-    `covered_by` lists the categories, such as prompt or tool, in which the review normally reports an edit to
-    this field. It is None if there is no such category.
-    """
-
-    digest: str
-    covered_by: Collection[Topic] | None
-
-
-def lock_fields(lock: Lock) -> dict[str, TrackedField]:
-    """Return the digests of manifest fields and referenced objects that an agent's lock records.
-
-    The keys are display names such as `spec.tools of AgentTemplate helper`.
-    """
-    harness = lock.harness
-    fields = {
-        f"spec.{name} of Harness {harness.name}": TrackedField(digest, _HARNESS_TOPICS.get(name))
-        for name, digest in harness.fields.items()
-    }
-    if agent := lock.agent:
-        for name, digest in agent.fields.items():
-            fields[f"spec.{name} of Agent {agent.name}"] = TrackedField(digest, _V1_AGENT_TOPICS.get(name))
-    for template in lock.templates:
-        prefix = "spec.template.inline" if template.inline else "spec"
-        for name, digest in template.fields.items():
-            fields[f"{prefix}.{name} of {template.kind} {template.name}"] = TrackedField(
-                digest, _TEMPLATE_TOPICS.get(name)
-            )
-    for (kind, name), external in external_flags(lock).items():
-        fields[f"whether {kind} {name} is external"] = TrackedField(str(external), None)
-    for used in lock.inputs:
-        key = f"{used.key} of " if used.key else ""
-        fields[f"{key}{used.kind} {used.name}"] = TrackedField(used.digest, _INPUT_TOPICS.get(used.kind))
-    return fields
-
-
-def agent_fields(lock: AgentLock) -> dict[str, TrackedField]:
-    """Return the fields that have digests in a PlatformAgent's lock, keyed by display name."""
-    fields = {
-        f"spec.{name} of PlatformAgent {lock.agent.name}": TrackedField(digest, _AGENT_TOPICS)
-        for name, digest in lock.agent.fields.items()
-    }
-    for plugin in lock.plugins:
-        for name, digest in plugin.fields.items():
-            fields[f"spec.{name} of AgentPlugin {plugin.name}"] = TrackedField(
-                digest, _PLUGIN_TOPICS.get(name)
-            )
-    return fields
-
-
-def find_unexplained_edits(
-    before: Mapping[str, TrackedField], after: Mapping[str, TrackedField], changes: Collection[Change]
-) -> Iterator[Change]:
-    """Yield a change for each manifest field whose digest changed, unless `changes` already covers it."""
-    reported = {change.topic for change in changes}
-    for name in sorted(before.keys() & after.keys()):
-        field = after[name]
-        if before[name].digest == field.digest or reported.intersection(field.covered_by or ()):
-            continue
-        topic = topics.OTHER if field.covered_by is None else topics.EDIT
-        effect = topic.rule.changed.classify("", "")
-        yield Change(topic, "", name, ChangeKind.CHANGED, effect, None, None)
-
-
 def compare_skill_files(before: Package | None, after: Package | None) -> tuple[Patch, ...]:
     """Return a patch for each file that differs. Pass None for a version that lacks the skill."""
     old, new = (package.files if package is not None else {} for package in (before, after))
@@ -427,7 +294,7 @@ def compare_skill_files(before: Package | None, after: Package | None) -> tuple[
 
 
 def _diff_file(path: str, old: PackageFile | None, new: PackageFile | None) -> Patch:
-    kind = ChangeKind.CHANGED if old and new else ChangeKind.ADDED if new else ChangeKind.REMOVED
+    kind = ChangeKind.between(old, new)
     texts = [_decode_text(file) for file in (old, new)]
     digests = _describe_digests(old, new) if None in texts else ()
     note = "; ".join((*_describe_mode_change(old, new), *digests))

@@ -15,18 +15,23 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple
 
 from kagent_render.common.formats.document import BuildOrigin, Document, as_mapping
+from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY, is_external
 from kagent_render.manifests.objects import get_field, is_input
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, Patch
-from kagent_render.review.entrypoints import find_new_place, unconfirmed
+from kagent_render.review.changes import Change, ChangeKind, Patch, unconfirmed
+from kagent_render.review.entrypoints import find_new_place
+from kagent_render.review.facts import REDACTED, Fact
 from kagent_render.review.fields import FieldChange, combine, compare_fields, yaml_diff
+from kagent_render.review.model import SubjectSnapshot
 from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.topics import Effect
 from kagent_render.review.wording import format_list
+from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.kinds import Source
 from kagent_render.sources.references import ANY, RBAC_GROUP, list_references
+from kagent_render.sources.routes import pod_template
 from kagent_render.sources.secrets import NAME_HASH
 
 _BOOKKEEPING: Final = re.compile(
@@ -57,11 +62,17 @@ class Dependencies:
 
     def compare_installation(self) -> list[Change]:
         """Return the changes to kagent's controller and the other objects that affect all agents."""
-        sides = []
-        for side in (self._base, self._head):
-            sides.append(_list_copies(side, side.inventory.graph.follow(side.installation)))
+        old, new = self._list_installation(self._base), self._list_installation(self._head)
         # Uninstalling kagent takes every agent with it.
-        return list(self._compare(sides[0], sides[1])) if sides[1] else []
+        return list(self._compare(old, new)) if new else []
+
+    def _list_installation(self, side: Side) -> list[_Copy]:
+        graph, start = side.inventory.graph, list(side.installation)
+        # The agents of a chart that could not be built are unknown, but their Secrets may still be edited.
+        for source in self._head.inventory.sources:
+            if source.gaps and not self._head.view.is_excluded(source.path):
+                start += source.guess_secrets(graph)
+        return _list_copies(side, graph.follow(start))
 
     def compare_agent(self, before: AgentVersion, after: AgentVersion) -> list[Change]:
         """Return the changes to what an agent uses in the head. What it no longer uses cannot matter."""
@@ -80,6 +91,7 @@ class Dependencies:
             [*_list_sources(after), *(copy.source for copy in new)],
         )
         if after.project.compilation and after.project.compilation.config.locks_only:
+            # kagent's controller looks references up in the cluster. Rendered output has them built in.
             changes += self._find_undeployed(before, after)
         return list(dict.fromkeys(changes))
 
@@ -101,6 +113,7 @@ class Dependencies:
             for reference in list_references(document):
                 found = graph.resolve(reference)
                 own = compiled.get((reference.kind, reference.name)) if reference.is_compiled else None
+                # A compiled object is compared through its facts. Those of a Service lack its workloads.
                 if own and reference.kind != "Service":
                     rivals += self._list_rivals(side, agent, own, found)
                 elif reference.name != ANY:
@@ -122,16 +135,14 @@ class Dependencies:
                 not source.is_plain for source in self._head.find_sources(own) if source in agent.sources
             ):
                 continue
-            # An object that only one version compiles is reported with the agent that starts or stops using
-            # it.
+            # If only one version compiles an object, it is reported with the agent that uses it there.
             if not self._is_compiled_there(self._head if side is self._base else self._base, copy):
                 yield copy
 
     def _is_compiled_there(self, other: Side, copy: _Copy) -> bool:
         ref = copy.document.ref
         twins = _list_copies(other, other.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""))
-        # A head's copy that has changed as well could be hiding behind a harmless one that is compiled
-        # instead.
+        # The head's copy must be unchanged, or it could hide behind a harmless one that is compiled.
         for twin in twins:
             is_same_source = other is self._head and twin.source.label == copy.source.label
             if twin.document in other.compiled and (
@@ -149,9 +160,8 @@ class Dependencies:
                 if copy.document.ref.group == RBAC_GROUP:  # `access` compares roles by their meaning.
                     continue
                 # A generated name changes with the content.
-                by_name[copy.document.ref.kind, NAME_HASH.sub("", copy.document.ref.name or "")][
-                    index
-                ].append(copy)
+                name = NAME_HASH.sub("", copy.document.ref.name or "")
+                by_name[copy.document.ref.kind, name][index].append(copy)
         # Nothing refers to a Deployment by name, so one that replaces another is compared with it.
         gone = [key for key, (_, after) in by_name.items() if key[0] == "Deployment" and not after]
         added = [key for key, (before, _) in by_name.items() if key[0] == "Deployment" and not before]
@@ -182,32 +192,25 @@ class Dependencies:
                 left.remove(earlier)
                 changes.append(find_new_place(self._head, [earlier.source], [copy.source], [copy.source]))
                 if copy.source.is_plain and not earlier.source.is_plain:  # Its kustomization dropped it.
-                    changes.append(describe_edit(copy.document, content(earlier), None))
+                    changes.append(_describe_removal(copy.document))
             changes.append(describe_edit(copy.document, content(earlier) if earlier else None, content(copy)))
         for copy in left:
+            # If its source no longer builds, the object may remain. That source is reported as not reviewed.
             if not self._head.has_failed(copy.source):
-                changes.append(describe_edit(copy.document, content(copy), None))
+                changes.append(_describe_removal(copy.document))
         return [change for change in changes if change]
 
     def _compare_origins(self, old: Iterable[Source], new: Iterable[Source]) -> Iterator[Change]:
         """Report deployers that now read another repository or branch, whose content nobody reviewed."""
-        sides = []
-        for side, sources in ((self._base, old), (self._head, new)):
-            chains = dict.fromkeys(outer for source in sources for outer in source.chain)
-            settings = [_Copy(document, source) for source in chains for document in source.settings]
-            repositories = []
-            for copy in settings:
-                for reference in list_references(copy.document):
-                    repositories += _list_copies(side, side.inventory.graph.resolve(reference))
-            sides.append([*settings, *repositories])
+        before, after = _list_origins(self._base, old), _list_origins(self._head, new)
         # A deployer may be renamed or added, as long as it reads a source that the base already trusts.
-        old_names = {_title(copy.document) for copy in sides[0]}
+        old_names = {_title(copy.document) for copy in before}
         kept = [
             copy
-            for copy in sides[1]
+            for copy in after
             if _title(copy.document) in old_names or _read_origin(copy.document) not in self._base_origins
         ]
-        for change in self._compare(sides[0], kept) if sides[0] else ():
+        for change in self._compare(before, kept) if before else ():
             if change.widens:
                 yield replace(change, is_risky=True)
 
@@ -237,6 +240,7 @@ class Dependencies:
                 yield unconfirmed(topics.DEPENDENCY, _title(document), ChangeKind.ADDED, note)
 
     def _is_applied(self, source: Source, before: AgentVersion, after: AgentVersion) -> bool:
+        # If the agent is a loose file too, whatever applies it is taken to apply the other loose files.
         if source.is_plain and all(own.is_plain for own in after.sources):
             return True
         # A kustomization or deployer that the pull request adds is no proof, because nothing may apply it.
@@ -247,6 +251,17 @@ class Dependencies:
     @cached_property
     def _base_deployers(self) -> set[str]:
         return {source.chain[0].label for source in self._base.inventory.sources if source.definition}
+
+
+def _list_origins(side: Side, sources: Iterable[Source]) -> list[_Copy]:
+    """Return the settings of the deployers above some sources, and the repositories that those read."""
+    origins = []
+    for source in dict.fromkeys(outer for inner in sources for outer in inner.chain):
+        for settings in source.settings:
+            origins.append(_Copy(settings, source))
+            for reference in list_references(settings):
+                origins += _list_copies(side, side.inventory.graph.resolve(reference))
+    return origins
 
 
 def _read_origin(document: Document) -> object:
@@ -266,6 +281,32 @@ def _list_copies(side: Side, documents: Iterable[Document]) -> list[_Copy]:
     return copies
 
 
+def without_dependency_facts(before: AgentVersion, after: AgentVersion) -> SubjectSnapshot:
+    """Return an agent's old state without the facts about workloads that have become dependencies.
+
+    If an agent named a server and now reaches it through a URL, the server's settings and Secrets are no
+    longer facts. But they were not removed, and `Dependencies` compares them.
+    """
+    load_old, load_new = before.state.prepared, after.state.prepared
+    unused = {document.ref for document in before.used} - {document.ref for document in after.used}
+    if not (unused and load_old and load_new):
+        return before.state
+    labels, secrets = [], []
+    for server in after.used:
+        for hop in after.side.inventory.graph.route(server):
+            if pod_template(hop) and with_default_namespace(hop, after.owner.namespace).ref in unused:
+                labels += [f"{_title(hop)}: ", f"{hop.ref.kind} {hop.ref.namespace}/{hop.ref.name}: "]
+                secrets += [f"Secret {used.name}," for used in list_references(hop) if used.kind == "Secret"]
+    remaining = {fact.key for fact in load_new()} if secrets else set()
+
+    def has_moved(fact: Fact) -> bool:
+        if fact.topic == topics.CREDENTIAL:
+            return fact.value.startswith(tuple(secrets)) and fact.key not in remaining
+        return fact.topic == topics.SETTING and fact.name.startswith(tuple(labels))
+
+    return replace(before.state, prepared=lambda: tuple(fact for fact in load_old() if not has_moved(fact)))
+
+
 def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
     """Compare an agent that does not compile, field by field. kagent may well run it."""
     old = {_title(document): _read_content(document) for document in before.used}
@@ -274,55 +315,49 @@ def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Cha
             yield replace(change, topic=topics.OTHER, is_risky=change.widens)
 
 
-def describe_edit(
-    document: Document, old: dict[str, Any] | None, new: dict[str, Any] | None
-) -> Change | None:
-    """Classify the difference between two contents of an object. None is an absent object, or no change."""
-    kind = ChangeKind.ADDED if old is None else ChangeKind.REMOVED if new is None else ChangeKind.CHANGED
-    if new is None:
-        can_restrict = document.ref.kind.endswith(_RESTRICTING_KINDS) and not document.ref.group.endswith(
-            "kagent.dev"
-        )
-        effects = [Effect.WIDENS if can_restrict else Effect.NARROWS]
-        is_risky, fields = can_restrict, []
-    else:
-        fields = list(compare_fields(old or {}, new))
-        effects, is_risky = [field.effect for field in fields], any(field.is_risky for field in fields)
-    if not effects:
+def _describe_removal(document: Document) -> Change:
+    ref = document.ref
+    # kagent's own ModelConfigs and EgressPolicies only give access, despite their names.
+    if ref.kind.endswith(_RESTRICTING_KINDS) and not ref.group.endswith("kagent.dev"):
+        return unconfirmed(topics.DEPENDENCY, _title(document), ChangeKind.REMOVED)
+    # A workload always has some account. Whether the new one is weaker shows in its roles.
+    effect = Effect.NEUTRAL if ref.kind == "ServiceAccount" else Effect.NARROWS
+    return Change(topics.DEPENDENCY, "", _title(document), ChangeKind.REMOVED, effect)
+
+
+def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str, Any]) -> Change | None:
+    """Classify the difference between two contents of an object, if any. `old` is None for a new object."""
+    fields = list(compare_fields(old or {}, new))
+    if not fields:
         return None
-    old_digest, new_digest = (get_field(content, _SECRET_DIGEST) for content in (old, new))
-    note = "its values changed" if old and new and old_digest != new_digest else ""
-    shown = [
-        {key: value for key, value in (content or {}).items() if key != _SECRET_DIGEST}
-        for content in (old, new)
-    ]
-    lines = yaml_diff(*shown) if new is not None else ()
-    patches = (Patch("", kind, lines),) if lines else ()
+    # A short Secret could be guessed from its digest, so that is never shown.
+    shown_old, shown_new = dict(old or {}), dict(new)
+    has_new_values = shown_old.pop(_SECRET_DIGEST, None) != shown_new.pop(_SECRET_DIGEST, None)
+    kind, lines = ChangeKind.between(old, new), yaml_diff(shown_old, shown_new)
     return Change(
         topics.DEPENDENCY,
         "",
         _title(document),
         kind,
-        combine(effects),
-        None,
-        None,
-        patches,
-        note,
+        combine(field.effect for field in fields),
+        patches=(Patch("", kind, lines),) if lines else (),
+        note="its values changed" if old and has_new_values else "",
         detail=_name_fields(fields),
-        is_risky=is_risky,
+        is_risky=any(field.is_risky for field in fields),
     )
 
 
 def _name_fields(fields: Sequence[FieldChange]) -> str:
-    """Name the first few changed fields, starting with the risky ones."""
-    ordered = sorted(fields, key=lambda field: (not field.is_risky, field.effect is not Effect.WIDENS))
-    paths = (
-        re.sub(r"(\[\])?(\.(name|value|valueFrom\..*|key|limits|requests))?$", "", field.path)
-        for field in ordered
-    )
-    # The name of an annotation or a file has dots of its own.
-    parents = r"^(data\.|.*\b(annotations|labels)\.|.*\.)"
-    return format_list((re.sub(parents, "", path) for path in paths if path != _SECRET_DIGEST), 4)
+    """Name the first few changed fields, such as `image` or `env LOG_LEVEL`, starting with the risky ones."""
+    names = []
+    for field in sorted(fields, key=lambda field: (not field.is_risky, field.effect is not Effect.WIDENS)):
+        # These last steps say less than their parents do.
+        path = re.sub(r"\.(name|value|valueFrom\..*|key|limits|requests)$", "", field.path)
+        # Keep only the last step. The name of an annotation or a file has dots of its own.
+        name = re.sub(r"^(data\.|.*\b(annotations|labels)\.|.*\.)", "", path)
+        if path != _SECRET_DIGEST:
+            names.append(name.replace("[]", f" {redact_credentials(field.item, REDACTED)}"))
+    return format_list(names, 4)
 
 
 def _title(document: Document) -> str:
@@ -340,10 +375,11 @@ def _read_content(
             if key not in ("apiVersion", "kind", "metadata", "status", "sops")
         }
     )
-    # Most labels matter only through selectors, whose results are compared. A Namespace's admit it to a
-    # model.
+    # Most labels matter only through selectors, whose results are compared. The labels of a Namespace can
+    # admit its agents to a shared model or server.
     for block in ("annotations", "labels") if document.ref.kind == "Namespace" else ("annotations",):
         content |= _without_bookkeeping({block: get_field(document.value, "metadata", block)})
+    # A deployer can be instructed to skip an object, which leaves the cluster's own version in force.
     if policy := apply_policy(document):
         content["applyPolicy"] = policy
     if is_prompt:

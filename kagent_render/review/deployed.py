@@ -20,7 +20,7 @@ from kagent_render.pipeline.guards import index_objects
 from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, widening
+from kagent_render.review.changes import Change, ChangeKind, unconfirmed
 from kagent_render.review.model import Subject, SubjectType
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.deployers import read_as_kustomizations
@@ -111,7 +111,7 @@ def find_unexplained_output(
     if old and old != new and head.entries(old):
         # The deployer may still point here, and no later review will look at this directory.
         note = "no project renders to this directory any more; delete the directory"
-        changes[None].append(widening(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
+        changes[None].append(unconfirmed(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
     if after and new:
         for owner, change in _check_files(base, head, new, after):
             changes[owner].append(change)
@@ -131,7 +131,7 @@ def find_changed_overlays(
     note = "this kustomization modifies rendered output; make the change in the agent's manifest instead"
     for path, field in sorted({(overlay.path, overlay.field) for overlay in new - old}):
         kind = ChangeKind.CHANGED if (path, field) in existing else ChangeKind.ADDED
-        yield widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
+        yield unconfirmed(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
 
 
 def _list_overlays(kustomizations: Kustomizations, compilation: Compilation) -> set[Overlay]:
@@ -147,7 +147,7 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     """Report directories of rendered output that have no source manifests. kagent-apply would serve them."""
     for root in head.branch_roots():
         note = "kagent-apply would serve this directory unreviewed; keep this file only on an output branch"
-        change = widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
+        change = unconfirmed(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 
 
@@ -159,6 +159,7 @@ def _check_files(
         if path in derived:
             continue
         info, old, new = classify_path(path[len(directory) + 1 :]), base.read(path), head.read(path)
+        # A link or an unreadable file may have changed without our seeing it.
         if new is None or old != new:
             kind = ChangeKind.ADDED if old is None else ChangeKind.CHANGED
-            yield info.owner if info else None, widening(topics.UNEXPLAINED, path, kind)
+            yield info.owner if info else None, unconfirmed(topics.UNEXPLAINED, path, kind)

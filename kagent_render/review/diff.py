@@ -1,12 +1,32 @@
-"""Compare two versions of a repository.
+"""Compare two versions of a repository, the base and the head, and decide whether the gates pass.
 
-The gate passes only what it has read. Each version has an inventory of the objects that it deploys, and every
-change ends up in one of four places:
+The gate passes only what it has read. Every rule is an exception to one default: a difference fails.
 
-1. A compiled agent differs. `changes.py` classifies the difference.
-2. An object that an agent depends on differs. `dependencies.py` compares it field by field.
-3. Something that could not be built differs. `unreviewed.py` reports its files, and they fail the gate.
-4. No agent can be affected, so it passes.
+1. **Read.** `sources/inventory.py` lists the objects that each version deploys, and the gaps that it could
+   not build. `snapshot.py` compiles the agents, and `sides.py` pairs each old agent with its new version.
+
+2. **Find the changes.** Each `Change` widens access, narrows it or is neutral.
+
+   What differs                                 Found by                Its rules
+   a property (`Fact`) of a compiled agent      facts.py, v0.py         topics.py, changes.py
+   a field that no fact describes               unmodeled.py            always widens
+   a workload, Secret or other dependency       dependencies.py         fields.py
+   an agent that does not compile               dependencies.py         fields.py
+   what an agent's tools and roles let it do    access/profiles.py      access/comparison.py
+   which build deploys an agent                 entrypoints.py          always widens
+   output that the manifests do not produce     deployed.py             always widens
+
+   An edit that leads to none of these, and feeds no gap, cannot affect an agent and passes.
+
+3. **Decide.** Both gates fail if a gap changed (`unreviewed.py`), or if a stale lock or a compile error could
+   hide a change (`Caveat`). Besides that:
+
+   - `--fail-on widening` (`Review.widens`) fails on a new agent, and on any change that widens. Narrowing one
+     thing never makes up for widening another.
+   - `--fail-on risk` (`Review.is_risky`) fails on the same changes, except those that `access/risk.py` lets
+     pass, such as a new tool that gives no new ability.
+
+Agent tests (`behavior.py`) and new warnings (`refusals.py`) are reported, but fail neither gate.
 """
 
 from __future__ import annotations
@@ -40,7 +60,7 @@ from kagent_render.review.access.comparison import AccessComparison
 from kagent_render.review.access.risk import mark_risks
 from kagent_render.review.annotations import list_edited_lines
 from kagent_render.review.changes import Change, ChangeKind
-from kagent_render.review.dependencies import Dependencies, compare_manifests
+from kagent_render.review.dependencies import Dependencies, compare_manifests, without_dependency_facts
 from kagent_render.review.deployed import (
     DeployedFiles,
     find_changed_overlays,
@@ -61,7 +81,7 @@ from kagent_render.review.model import (
     compare_subject,
 )
 from kagent_render.review.refusals import add_warnings, find_new_warnings
-from kagent_render.review.renames import renamed
+from kagent_render.review.renames import find_renamed_objects, renamed
 from kagent_render.review.sides import AgentVersion, Match, Side, match_agents
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -143,12 +163,21 @@ def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> t
     if use_merge_base:
         before = _resolve_merge_base(directory, first, second or "HEAD")
     elif second is None and base is not None:
-        # The branch is not to blame for what has happened on `main` since, unless it is merging that now.
-        merging = read_commit_ids(find_work_tree_root(directory) or directory, "MERGE_HEAD")
-        with suppress(RenderError):  # A shallow clone may lack the merge base.
-            fork = _resolve_merge_base(directory, first, "HEAD")
-            before = before if before.commit in (fork.commit, *merging) else fork
+        before = _find_fork_point(directory, before)
     return _make_side(before, options), _make_side(after, options)
+
+
+def _find_fork_point(directory: Path, tip: SideRef) -> SideRef:
+    """Return where HEAD left a branch such as `main`. HEAD is not to blame for what happened there since."""
+    # During a merge, the working tree already has the branch's later commits.
+    if tip.commit in read_commit_ids(find_work_tree_root(directory) or directory, "MERGE_HEAD"):
+        return tip
+    try:
+        fork = _resolve_merge_base(directory, tip.name, "HEAD")
+    except RenderError:
+        # CI often checks out a shallow merge commit, for which the tip is the right base.
+        return dataclasses.replace(tip, lacks_merge_base=True)
+    return tip if fork.commit == tip.commit else fork
 
 
 def _parse_range(base: str | None, head: str | None) -> tuple[str, str | None, bool]:
@@ -215,6 +244,7 @@ def _load_projects(base: Side, head: Side, output_branch: Reader | None, progres
             for root in open_roots_at(side.options, [path], side.files.reader)
         ]
         outputs = {output_path(path, root.config.output) for _, root in versions if root.config}
+        # If only one version lacks the output, it was deleted or not rendered, which the review must report.
         sources_only = not any(side.files.entries(output) for side in (base, head) for output in outputs)
         for side, root in versions:
             files = Subdirectory(output_branch, path) if sources_only and output_branch else root.output_files
@@ -319,6 +349,7 @@ class _ReviewBuilder:
             )
             changes += self._output[path].pop(None, ())
             self._add_tests(path, before, after)
+        # Deleting a project leaves its agents running for as long as their output is committed.
         if before and not after:
             orphans = find_orphaned_locks(before, Subdirectory(self._head.files.reader, path))
             self._new += (AgentVersion(self._head, before, owner, state) for owner, state in orphans.items())
@@ -349,12 +380,14 @@ class _ReviewBuilder:
         )
         if before and after and before.manifests and after.manifests:
             changes += self._compare_deployment(before, after)
+            old = without_dependency_facts(before, after)
         changes += self._access.compare_agent(before, after)
-        was_invalid = bool(before and before.is_inferred and before.state.state is LockState.FAILED)
+        was_invalid = _is_invalid_and_unconfigured(before)
         if was_invalid:
-            # Without a configuration, nobody can exclude a broken example. Its manifests have been compared.
+            # Without a configuration, a broken example cannot be excluded and would fail every review. Its
+            # manifests were compared above, so a blank state takes the place of the compile error.
             old = SubjectSnapshot(LockState.CURRENT)
-            new = old if after and after.is_inferred and after.state.state is LockState.FAILED else new
+            new = old if _is_invalid_and_unconfigured(after) else new
         subject = compare_subject(_subject_type(owner), str(owner), place, old, new, changes)
         if warnings := find_new_warnings(before, after):
             subject = add_warnings(
@@ -379,6 +412,7 @@ class _ReviewBuilder:
         """Yield the changes to an agent that its compiled form does not show."""
         if before.name != after.name:
             yield renamed("agent", before.name, after.name)
+        yield from find_renamed_objects(before.used, after.used)
         yield from self._dependencies.compare_agent(before, after)
         if LockState.FAILED in (before.state.state, after.state.state):
             yield from compare_manifests(before, after)
@@ -422,6 +456,10 @@ class _ReviewBuilder:
                     errors[index] = dataclasses.replace(error, severity=Severity.WARNING)
             if errors:
                 yield SideErrors(self._head.ref, project.root, errors)
+
+
+def _is_invalid_and_unconfigured(agent: AgentVersion | None) -> bool:
+    return agent is not None and agent.is_inferred and agent.state.state is LockState.FAILED
 
 
 def _latest(match: Match) -> AgentVersion:

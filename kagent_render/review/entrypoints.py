@@ -9,21 +9,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.manifests.objects import find_config_map_names, is_primary
 from kagent_render.pipeline.results import Compilation
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, widening
+from kagent_render.review.changes import Change, ChangeKind, unconfirmed
 from kagent_render.review.sides import Side
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.kinds import Source
-
-
-def unconfirmed(topic: topics.Topic, name: str, kind: ChangeKind, note: str) -> Change:
-    """Create a change that fails both gates, because the review cannot tell what is deployed."""
-    return replace(widening(topic, name, kind, note), is_risky=True)
 
 
 def find_new_place(
@@ -39,6 +33,7 @@ def find_new_place(
     included = {
         path for source in after for outer in source.chain if not outer.is_plain for path in outer.inputs
     }
+    # Each place that the object really left excuses one new place.
     moves = sum(
         source.chain[0].path not in included or source.chain[0].label in head.outermost for source in vacated
     )

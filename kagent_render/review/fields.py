@@ -15,10 +15,10 @@ from typing import Any, Final, NamedTuple
 import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.review.hidden import adds_hidden_text
 from kagent_render.review.textdiff import config_diff
-from kagent_render.review.topics import Effect
+from kagent_render.review.topics import Effect, image_repository
 
 Rule = Callable[[Any, Any], Effect | None]
 """Classifies a field's old and new value, which are None if absent. If it returns None, the parts decide."""
@@ -41,7 +41,36 @@ def _is_subset(part: Any, whole: Any) -> bool:
     return all(item in as_list(whole) for item in as_list(part))
 
 
+def _removes_only_passive_sidecars(old: Any, new: Any) -> bool:
+    """Return whether a Pod only loses containers, such as a log shipper, that cannot guard its server."""
+    # A proxy or a policy agent talks to the server over loopback, whether or not it declares a port.
+    if not _is_subset(new, old) or re.search(r"localhost|127\.0\.0\.1|::1", repr(old)):
+        return False
+    removed = [container for container in as_list(old) if container not in as_list(new)]
+    for container in removed:
+        context = get_field(container, "securityContext")
+        can_set_firewall = get_field(context, "privileged") or get_field(context, "capabilities", "add")
+        can_write_config = any(
+            not get_field(mount, "readOnly") for mount in get_list(container, "volumeMounts")
+        )
+        if get_field(container, "ports") or can_set_firewall or can_write_config:
+            return False
+    return bool(removed)
+
+
+def _removes_only_bindings(old: Any, new: Any) -> bool:
+    """Return whether a kagent 1.0 template only loses servers or sub-agents."""
+    removed = [binding for binding in as_list(old) if binding not in as_list(new)]
+    for binding in removed:
+        # In other kinds, `tools` is a filter. And another binding may give the same tools without approval.
+        target = get_field(binding, "mcp") or get_field(binding, "subAgent")
+        if not target or get_field(target, "requireApproval"):
+            return False
+    return bool(removed) and _is_subset(new, old)
+
+
 def _adds_only_read_only(old: Any, new: Any) -> bool:
+    """Return whether a command line only gains flags that turn off tools of the servers in the catalog."""
     restrictions = "--read-only(=true)?|--disable-destructive"
     # kagent-tools enables all its providers unless `--tools` lists some.
     if "--tools" not in str(old):
@@ -64,7 +93,7 @@ _SECURITY: Final = rf"{_CONTAINER}\.(securityContext|podSecurityContext)"
 _AGENT: Final = r"spec(\.declarative|\.template\.inline)?"
 
 RULES: Final[Mapping[str, Rule]] = {
-    # When an object is reconciled, and how many copies run where, with how much memory.
+    # Timing, placement and size do not change what a program may do.
     r"spec\.(interval|retryInterval|timeout|refreshInterval|dependsOn)": _harmless,
     r"spec\.(revisionHistoryLimit|strategy)": _harmless,
     rf"{_POD}\.(replicas|nodeSelector|affinity|tolerations|topologySpreadConstraints)": _harmless,
@@ -76,58 +105,78 @@ RULES: Final[Mapping[str, Rule]] = {
     r"spec\.template\.spec\.serviceAccount(Name)?": _harmless,
     # Text for a model gives no access, unless a reviewer cannot see it.
     rf"{_AGENT}\.(description|systemMessage|systemPrompt)|spec\.model|prompt\..*": _text,
-    # Hardening. The opposite changes match no rule, so they widen.
+    # Hardening, as in https://kubernetes.io/docs/concepts/security/pod-security-standards/. The opposite
+    # changes match no rule, so they widen.
     rf"{_SECURITY}\.(runAsNonRoot|readOnlyRootFilesystem)": _narrows_if(lambda _, new: new is True),
     rf"{_SECURITY}\.allowPrivilegeEscalation": _narrows_if(lambda _, new: new is False),
+    # Without its token, a Pod cannot use its account's roles.
     rf"{_POD}\.automountServiceAccountToken|automountServiceAccountToken": _narrows_if(
         lambda _, new: new is False
     ),
+    # These are off by default, so removing one is as good as setting it to false.
     rf"{_SECURITY}\.privileged|{_POD}\.host(Network|PID|IPC)|spec\.tls\.disableVerify": _narrows_if(
         lambda _, new: not new
     ),
+    # Only leaving root or the image's default narrows. Another ID may own other files, or Docker's socket.
     rf"{_SECURITY}\.(runAsUser|runAsGroup|fsGroup)": _narrows_if(
-        lambda _, new: isinstance(new, int) and new > 0
+        lambda old, new: not old and isinstance(new, int) and new > 0
     ),
+    # A Localhost profile may be stricter than the default one.
     rf"{_SECURITY}\.seccompProfile\.type": _narrows_if(
         lambda old, new: new == "RuntimeDefault" and old != "Localhost"
     ),
+    # The container is left with fewer capabilities, writable files or tools.
     rf"{_SECURITY}\.capabilities\.drop": _narrows_if(
         lambda old, new: _is_subset(old, new) or "ALL" in as_list(new)
     ),
     rf"{_SECURITY}\.capabilities\.add": _narrows_if(lambda old, new: _is_subset(new, old)),
     rf"{_CONTAINER}\.volumeMounts\[\]\.readOnly": _narrows_if(lambda _, new: new is True),
     rf"{_CONTAINER}\.args": _narrows_if(_adds_only_read_only),
-    # Taking away a pull secret, or one of the servers behind a gateway.
+    # Less code runs with the account's roles, or an agent that does not compile has fewer tools.
+    r"spec\.template\.spec\.containers": _narrows_if(_removes_only_passive_sidecars),
+    r"spec(\.template\.inline)?\.tools": _narrows_if(_removes_only_bindings),
+    # A volume acts only through its mounts. Removing one of those widens: it may hold a server's policy.
+    r"spec\.template\.spec\.volumes\[\]": _narrows_if(lambda _, new: new is None),
+    # A pull secret, or one of the servers behind a gateway, can only give access.
     rf"{_POD}\.imagePullSecrets\[\]|spec\.mcp\.targets\[\]": _narrows_if(lambda _, new: new is None),
 }
 """Maps a pattern for a field's path to its rule. `[]` stands for any named item of a list."""
 
 
 class FieldChange(NamedTuple):
-    """A changed field. `path` has the form that `RULES` matches."""
+    """A changed field. `path` has the form that `RULES` matches, and `item` is the name of its last `[]`."""
 
     path: str
     effect: Effect
-    is_risky: bool = False
+    is_risky: bool
+    item: str
 
 
-def compare_fields(old: Any, new: Any, path: str = "") -> Iterator[FieldChange]:
+def compare_fields(old: Any, new: Any, path: str = "", item: str = "") -> Iterator[FieldChange]:
     """Yield every difference between two JSON values, with its effect. `path` is where they are."""
     if old == new:
         return
     if (rule := _find_rule(path)) and (effect := rule(old, new)):
-        yield FieldChange(path, effect, is_risky=effect is Effect.WIDENS)
+        yield FieldChange(path, effect, is_risky=effect is Effect.WIDENS, item=item)
         return
     old_parts, new_parts = _split(old), _split(new)
     # An empty mapping can turn a feature on, so adding one is a change of its own.
     if old_parts is None or new_parts is None or not (old_parts or new_parts):
+        # Charts print `resources: {}` and `securityContext: {}`, which Kubernetes treats as absent.
         is_empty_setting = not old and not new and path.endswith(("resources", "ecurityContext"))
         effect = Effect.NEUTRAL if is_empty_setting else Effect.WIDENS
-        yield FieldChange(path, effect, is_risky=not is_empty_setting and not _is_routine(path, old, new))
+        yield FieldChange(
+            path, effect, is_risky=not is_empty_setting and not _is_routine(path, old, new), item=item
+        )
         return
     for key in {**old_parts, **new_parts}:
-        step, _ = key
-        yield from compare_fields(old_parts.get(key), new_parts.get(key), f"{path}{step}".lstrip("."))
+        step, name = key
+        yield from compare_fields(
+            old_parts.get(key),
+            new_parts.get(key),
+            f"{path}{step}".lstrip("."),
+            name if step == "[]" else item,
+        )
 
 
 def _is_routine(path: str, old: Any, new: Any) -> bool:
@@ -139,11 +188,6 @@ def _is_routine(path: str, old: Any, new: Any) -> bool:
     )
 
 
-def image_repository(image: str) -> str:
-    """Return an image's name without its tag and digest."""
-    return re.sub(r":[^:/]*$", "", image.partition("@")[0])
-
-
 @cache
 def _find_rule(path: str) -> Rule | None:
     return next((rule for pattern, rule in RULES.items() if re.fullmatch(pattern, path)), None)
@@ -151,12 +195,10 @@ def _find_rule(path: str) -> Rule | None:
 
 def _split(value: Any) -> dict[tuple[str, str], Any] | None:
     """Return the parts of a value by (step in the path, name), or None if it is compared as a whole."""
+    if isinstance(value, dict | None):
+        return {(f".{key}", key): part for key, part in as_mapping(value).items()}
     if not isinstance(value, list):
-        return (
-            {(f".{key}", key): part for key, part in as_mapping(value).items()}
-            if isinstance(value, dict | None)
-            else None
-        )
+        return None
     named = {("[]", name): item for item in value if isinstance(name := get_field(item, "name"), str)}
     return named if len(named) == len(value) else None
 

@@ -108,6 +108,8 @@ def format_footer(review: Review) -> str:
     parts = [f"{review.base} → {review.head}"]
     if review.differs and (unchanged := format_unchanged(review)):
         parts.append(unchanged)
+    if review.base.lacks_merge_base:
+        parts.append("no merge base was found, so the base is the branch's tip; run `git fetch --unshallow`")
     return " · ".join(parts)
 
 

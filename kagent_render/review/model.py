@@ -6,7 +6,7 @@ A subject is the unit of comparison: an agent, a PlatformAgent, or a project's o
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
@@ -20,10 +20,9 @@ from kagent_render.review.changes import (
     Change,
     ChangeKind,
     Patch,
-    TrackedField,
     change_sort_key,
     compare_facts,
-    find_unexplained_edits,
+    unconfirmed,
 )
 from kagent_render.review.facts import Fact
 from kagent_render.review.renames import align_renames
@@ -41,11 +40,6 @@ HEAD: Final = "head"
 
 INSTALLATION: Final = "kagent's installation"
 """The name of the subject for the controller and other objects that affect all agents."""
-
-
-_UNEXPLAINED_DIFFERENCE: Final = Change(
-    topics.OTHER, "", "", ChangeKind.CHANGED, Effect.WIDENS, None, None, note="the rendered files differ"
-)
 
 
 class LockState(StrEnum):
@@ -83,7 +77,8 @@ class SubjectSnapshot:
         prepared: Loads the properties from the source manifests. None if the manifests do not compile.
         committed: Loads the properties from the committed lock. None if the lock is missing or unreadable.
         description: Overrides the default description of `state`.
-        fields: Loads the digests of its manifest fields.
+        inputs: Loads a value that differs between two versions if their manifests do.
+        external: Loads whether each object, by kind and name, is a copy from `.kagent/external/`.
         places: For an Agent object, the entry points that build it or, if there are none, its file.
     """
 
@@ -94,7 +89,8 @@ class SubjectSnapshot:
     committed: FactLoader | None = None
     revision: str | None = None
     description: str = ""
-    fields: Callable[[], Mapping[str, TrackedField]] | None = None
+    inputs: Callable[[], object] = tuple
+    external: Callable[[], Mapping[tuple[str, str], bool]] = dict
     places: frozenset[str] = frozenset()
 
     @property
@@ -185,7 +181,8 @@ class Subject:
         A new agent always counts as widening. So does a problem that could hide a change, such as a stale
         lock.
         """
-        if self.is_uncertain or self._is_new or any(change.widens for change in self.changes):
+        is_new_agent = self.kind is ChangeKind.ADDED and self.type is not SubjectType.ROOT
+        if self.is_uncertain or is_new_agent or any(change.widens for change in self.changes):
             return Effect.WIDENS
         narrowing = any(change.effect is Effect.NARROWS for change in self.changes)
         return Effect.NARROWS if narrowing or self.kind is ChangeKind.REMOVED else Effect.NEUTRAL
@@ -200,10 +197,6 @@ class Subject:
         """Whether a change is risky, or a problem such as a stale lock could hide one."""
         return self.is_uncertain or any(change.is_risky for change in self.changes)
 
-    @property
-    def _is_new(self) -> bool:
-        return self.kind is ChangeKind.ADDED and self.type is not SubjectType.ROOT
-
 
 def compare_subject(
     subject_type: SubjectType,
@@ -211,19 +204,19 @@ def compare_subject(
     root: str,
     before: SubjectSnapshot | None,
     after: SubjectSnapshot | None,
-    output_changes: Sequence[Change] = (),
+    other_changes: Sequence[Change] = (),
 ) -> Subject | None:
     """Compare the old and new versions of an agent, PlatformAgent or project configuration.
 
-    Return None if nothing changed and neither version has a problem such as a stale lock. `output_changes`
-    are added to the result. They describe edits to output files that do not follow from the manifests.
+    Return None if nothing changed and neither version has a problem such as a stale lock. `other_changes`
+    are added to the result. They are those that facts do not show, such as abilities and dependencies.
     """
     same = before and after and before.is_current and after.is_current and before.files == after.files
-    if same and not output_changes:
+    if same and not other_changes:
         return None
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
     old, new = _source_facts(before), _source_facts(after)
-    changes = tuple(output_changes)
+    changes = tuple(other_changes)
     if old is not None and new is not None:
         aligned, renames = align_renames(old, new)
         changes = (*compare_facts(*align_migration(aligned, new)), *renames, *changes)
@@ -238,17 +231,22 @@ def compare_subject(
 
 def _unexplained_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: tuple[Change, ...]
-) -> tuple[Change, ...]:
-    """Return a change for each edited manifest field that is not already reported in `changes`.
-
-    If no change was found at all but the rendered files differ, return one change that says so.
-    """
+) -> Iterator[Change]:
+    """Yield the differences between two compiled versions that their facts do not show."""
     if before is None or after is None or before.prepared is None or after.prepared is None:
-        return ()
-    extra: tuple[Change, ...] = ()
-    if before.fields is not None and after.fields is not None:
-        extra = tuple(find_unexplained_edits(before.fields(), after.fields(), changes))
-    return extra if changes or extra or before.files == after.files else (_UNEXPLAINED_DIFFERENCE,)
+        return
+    # The cluster's object may differ from our copy of it, so equal content does not prove equal access.
+    was_external = before.external()
+    for (kind, name), is_external in after.external().items():
+        if was_external.get((kind, name), is_external) != is_external:
+            yield unconfirmed(topics.OTHER, f"whether {kind} {name} is external")
+    if changes or before.files == after.files:
+        return
+    # Each field of a manifest is either a fact or compared by `unmodeled.py`, and neither found a change.
+    if before.inputs() != after.inputs():
+        yield Change(topics.EDIT, "", "the manifests", ChangeKind.CHANGED, Effect.NEUTRAL)
+    else:
+        yield unconfirmed(topics.OTHER, "", note="the rendered files differ")
 
 
 def _change_kind(
@@ -294,8 +292,10 @@ def _lock_only_changes(
     changes the lock but no manifest.
     """
     sides = [side for side in (before, after) if side is not None]
-    unsure = any(side.state not in (LockState.CURRENT, LockState.OTHER_RELEASE) for side in sides)
-    if not unsure or any(side.committed is None and side.state is not LockState.MISSING for side in sides):
+    are_locks_current = all(side.state in (LockState.CURRENT, LockState.OTHER_RELEASE) for side in sides)
+    # An unreadable lock already fails the gate, and would make the whole agent look added or removed.
+    is_unreadable = any(side.committed is None and side.state is not LockState.MISSING for side in sides)
+    if are_locks_current or is_unreadable:
         return ()
     reported = set(source_changes)
     extra = compare_facts(_committed_facts(before), _committed_facts(after))
@@ -308,6 +308,8 @@ class SideRef:
 
     name: str
     commit: str | None = None
+    lacks_merge_base: bool = False
+    """Whether this is a branch's tip only because the merge base is missing, as in a shallow clone."""
 
     def __str__(self) -> str:
         if self.commit is None:
@@ -419,7 +421,7 @@ class Review:
 
     @property
     def widens(self) -> bool:
-        """Whether any agent gains access, or might gain it."""
+        """Whether the review fails `--fail-on widening`: an agent gains access, or might gain it."""
         return bool(self.unreviewed) or any(subject.effect is Effect.WIDENS for subject in self.subjects)
 
     @property

@@ -8,7 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import product
 
+from kagent_render.common.formats.document import Document
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.facts import Fact
@@ -20,22 +22,32 @@ def renamed(kind: str, before: str, after: str, path: str = "") -> Change:
     return Change(topics.RENAME, path, kind, ChangeKind.CHANGED, Effect.NEUTRAL, before, after)
 
 
+def find_renamed_objects(old: Sequence[Document], new: Sequence[Document]) -> Iterator[Change]:
+    """Report the renames that facts do not show, because they have an object's content but not its name."""
+    kept = {document.ref for document in old} & {document.ref for document in new}
+    gone = [document for document in old if document.ref not in kept]
+    for before, after in product(gone, new):
+        kind = after.ref.kind
+        is_new = kind in ("ModelConfig", "Harness", "EgressPolicy", "ConfigMap") and after.ref not in kept
+        has_same_content = dict(before.value, metadata=None) == dict(after.value, metadata=None)
+        if is_new and has_same_content and before.ref.namespace == after.ref.namespace:
+            yield renamed(kind, before.ref.name or "", after.ref.name or "")
+
+
 def align_renames(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fact], list[Change]]:
     """Return the old facts under the new names, and a change for each rename."""
     changes = []
     # A sub-agent is recognized by its prompt, and a server by its address.
     for before, after in list(_find_moved(old, new, topics.PROMPT)):
+        # Under another parent, the same sub-agent gives its tools to an agent that lacked them.
         if before.path and after.path and before.path.rpartition("/")[0] == after.path.rpartition("/")[0]:
             old = [_move(fact, before.path, after.path) for fact in old]
             changes.append(renamed("sub-agent", before.path, after.path))
     for before, after in list(_find_moved(old, new, topics.SERVER)):
-        # An MCPServer that is now behind a RemoteMCPServer still runs, and is compared as a dependency.
-        if before.name.startswith("MCPServer ") and after.name.startswith("RemoteMCPServer "):
-            old = [fact for fact in old if fact.topic != topics.SETTING or fact.parent != before.parent]
         old = [_rename(fact, before.name, after.name) if fact.path == before.path else fact for fact in old]
-        changes.append(
-            renamed("server", before.name.partition(" ")[2], after.name.partition(" ")[2], after.path)
-        )
+        old_name, new_name = before.name.partition(" ")[2], after.name.partition(" ")[2]
+        names = (before.name, after.name) if old_name == new_name else (old_name, new_name)
+        changes.append(renamed("server", *names, after.path))
     return old, changes
 
 

@@ -170,13 +170,12 @@ def match_agents(base: Sequence[AgentVersion], head: Sequence[AgentVersion]) -> 
 
 
 def _is_renamed(before: AgentVersion, after: AgentVersion) -> bool:
+    """Return whether a new agent continues a removed one. The two are still compared in full."""
     # Another namespace has other Secrets, and another project is deployed separately.
     places = {(agent.owner.namespace, agent.project.root.repo_path) for agent in (before, after)}
     return (
         len(places) == 1
         and before.name != after.name
-        # An agent runs as the ServiceAccount of its name, and the chart's accounts may not be in Git.
-        and not after.name.endswith(("kagent-controller", "kagent-tools"))
         and bool(before.purpose)
         and before.purpose == after.purpose
     )
@@ -201,6 +200,7 @@ def _match_namesakes(base: Sequence[AgentVersion], head: Sequence[AgentVersion])
         for is_same in (_is_unmoved, _shares_place, _has_same_output, _has_same_lock):
             pairs += [pair for pair in itertools.product(gone, added) if is_same(*pair)]
             gone, added = _list_unmatched(old, new, pairs)
+        # An agent that was both moved and edited is recognized only if there is no other candidate.
         if len(gone) == len(added) == 1 and _may_replace(gone[0], added[0]):
             pairs.append((gone.pop(), added.pop()))
         yield from pairs
@@ -227,25 +227,28 @@ def _name(owner: Owner) -> tuple[str, str]:
 
 
 def _has_same_lock(before: AgentVersion, after: AgentVersion) -> bool:
+    """Return whether both render to the same files, so that deploying one overwrites the other."""
     is_configured = not before.is_inferred and not after.is_inferred
-    return is_configured and (before.project.root.repo_path, before.owner) == (
-        after.project.root.repo_path,
-        after.owner,
-    )
+    is_same_project = before.project.root.repo_path == after.project.root.repo_path
+    return is_configured and is_same_project and before.owner == after.owner
 
 
 def _is_unmoved(before: AgentVersion, after: AgentVersion) -> bool:
+    """Return whether the same build or file defines both, on the same Harness."""
     if before.is_inferred and after.is_inferred:
         return before.owner == after.owner and _shares_place(before, after)
+    # The locks that a deleted project leaves behind have no manifests, and so no places.
     is_deleted_project = before.project is after.project
     return _has_same_lock(before, after) and (before.state.places == after.state.places or is_deleted_project)
 
 
 def _may_replace(before: AgentVersion, after: AgentVersion) -> bool:
-    if type(before.owner) is not type(after.owner) or LockState.ORPHANED in (
-        before.state.state,
-        after.state.state,
-    ):
+    """Return whether `after` can take the place of `before` in a cluster, instead of running beside it."""
+    # An Agent and a PlatformAgent can share a name.
+    if type(before.owner) is not type(after.owner):
+        return False
+    # A lock that was left behind is still deployed, so it continues only as that same lock.
+    if LockState.ORPHANED in (before.state.state, after.state.state):
         return False
     # A template that attaches to several Harnesses is one agent for each of them.
     is_same_agent = before.owner == after.owner or any(
@@ -257,6 +260,7 @@ def _may_replace(before: AgentVersion, after: AgentVersion) -> bool:
 
 
 def _shares_place(before: AgentVersion, after: AgentVersion) -> bool:
+    """Return whether one build or file deploys both. Staging's agent is no baseline for production's."""
     if not _may_replace(before, after):
         return False
     if before.is_inferred or after.is_inferred:
@@ -265,4 +269,6 @@ def _shares_place(before: AgentVersion, after: AgentVersion) -> bool:
 
 
 def _has_same_output(before: AgentVersion, after: AgentVersion) -> bool:
-    return _may_replace(before, after) and before.state.revision == after.state.revision is not None
+    """Return whether both compile to the same revision, as when only their files have moved."""
+    revision = before.state.revision
+    return revision is not None and revision == after.state.revision and _may_replace(before, after)

@@ -16,7 +16,7 @@ from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, 
 from kagent_render.compiler.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.lock.io import LockProblem, read_lock
-from kagent_render.compiler.lock.model import Lock, LockedSkill
+from kagent_render.compiler.lock.model import Lock, LockedSkill, external_flags
 from kagent_render.compiler.lock.staleness import only_renderer_changed
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path, lock_path
 from kagent_render.compiler.prepare import Preparation
@@ -40,11 +40,8 @@ from kagent_render.review.changes import (
     UNVERIFIED_SOURCE_NOTE,
     Change,
     ChangeKind,
-    TrackedField,
-    agent_fields,
     change_sort_key,
     compare_skill_files,
-    lock_fields,
 )
 from kagent_render.review.facts import (
     agent_facts,
@@ -308,15 +305,15 @@ class _SubjectLoader:
                 lambda: (*lock_facts(lock()), *pair_facts(compiled, preparation.policy)),
                 lambda: tuple(lock_facts(lock())),
                 agent.revision,
-                fields=lambda: lock_fields(lock()),
+                inputs=lambda: (lock().harness, lock().agent, lock().templates, lock().inputs),
+                external=lambda: external_flags(lock()),
             )
         elif isinstance(compiled, V0Agent):
             side = describe(
                 lambda: (*lock_facts(lock()), *v0_facts(compiled)),
                 lambda: tuple(lock_facts(lock())),
                 agent.revision,
-                # The facts cover every field, so an edit that changes none of them has no effect.
-                fields=lambda: {"the manifests": TrackedField(lock().revision, topics.TOPICS)},
+                inputs=lambda: agent.revision,
             )
         else:
             assert compiled is not None
@@ -324,7 +321,7 @@ class _SubjectLoader:
                 lambda: (*agent_lock_facts(lock()), *agent_facts(compiled)),
                 lambda: tuple(agent_lock_facts(lock())),
                 agent.revision,
-                fields=lambda: agent_fields(lock()),
+                inputs=lambda: [locked.fields for locked in (lock().agent, *lock().plugins)],
             )
 
         def same_inputs(committed: CommittedLock) -> bool:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from difflib import SequenceMatcher
+from collections.abc import Callable, Iterator, Sequence
+from difflib import Match, SequenceMatcher
 from typing import Final
 
 from kagent_render.manifests.credentials import looks_like_credential, must_hide
@@ -23,7 +23,6 @@ _COMPARISON_BUDGET_PER_LINE: Final = 100
 _AUTOJUNK_LINES: Final = 200
 """The number of lines at which `SequenceMatcher` starts to ignore frequently repeated lines."""
 
-Opcode = tuple[str, int, int, int, int]
 
 Anchor = tuple[int, int]
 """The indexes of a line in the old and new text."""
@@ -95,7 +94,7 @@ def _hide_flag_value(previous: str, line: str) -> str:
 
 def _format_hunks(old: list[str], new: list[str], redact: Redactor) -> Iterator[str]:
     shown_old, shown_new = redact(old), redact(new)
-    for group in _group_opcodes(_compute_opcodes(old, new)):
+    for group in _BoundedMatcher(None, old, new).get_grouped_opcodes(_CONTEXT_LINES):
         (_, old_start, _, new_start, _), (_, _, old_end, _, new_end) = group[0], group[-1]
         yield f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@"
         for kind, start, end, new_from, new_to in group:
@@ -106,70 +105,47 @@ def _format_hunks(old: list[str], new: list[str], redact: Redactor) -> Iterator[
             yield from (f"+{line}" for line in shown_new[new_from:new_to])
 
 
-def _compute_opcodes(old: Sequence[str], new: Sequence[str]) -> list[Opcode]:
-    """Compute `difflib` opcodes, skipping the common prefix and suffix for speed."""
-    head = _common_prefix_length(old, new)
-    tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
-    old_end, new_end = len(old) - tail, len(new) - tail
-    inner = _diff_between_anchors(old[head:old_end], new[head:new_end])
-    moved = [(kind, a + head, b + head, c + head, d + head) for kind, a, b, c, d in inner]
-    ends: list[Opcode] = [
-        ("equal", 0, head, 0, head),
-        *moved,
-        ("equal", old_end, len(old), new_end, len(new)),
-    ]
-    return _merge_equal_runs(opcode for opcode in ends if opcode[1] < opcode[2] or opcode[3] < opcode[4])
+class _BoundedMatcher(SequenceMatcher[str]):
+    """Replaces the quadratic search of `SequenceMatcher`, and keeps its grouping into hunks."""
+
+    a: Sequence[str]
+    b: Sequence[str]
+
+    def get_matching_blocks(self) -> list[Match]:
+        blocks = [Match(0, 0, 0)]
+        for block in _find_equal_runs(self.a, self.b):
+            last = blocks[-1]
+            # difflib expects adjacent runs to be joined.
+            if (last.a + last.size, last.b + last.size) == (block.a, block.b):
+                blocks[-1] = last._replace(size=last.size + block.size)
+            elif block.size:
+                blocks.append(block)
+        return [*blocks, Match(len(self.a), len(self.b), 0)]
 
 
-def _diff_between_anchors(old: Sequence[str], new: Sequence[str]) -> Iterator[Opcode]:
+def _find_equal_runs(old: Sequence[str], new: Sequence[str]) -> Iterator[Match]:
+    """Yield the runs of equal lines in order. Some may be empty or adjacent."""
+    prefix = _common_prefix_length(old, new)
+    suffix = _common_prefix_length(old[prefix:][::-1], new[prefix:][::-1])
+    old_end, new_end = len(old) - suffix, len(new) - suffix
+    is_long = new_end - prefix >= _AUTOJUNK_LINES
+    anchors = _find_anchors(old[prefix:old_end], new[prefix:new_end]) if is_long else []
+    known_runs = [Match(prefix + old_index, prefix + new_index, 1) for old_index, new_index in anchors]
     budget = max(_BASE_COMPARISON_BUDGET, (len(old) + len(new)) * _COMPARISON_BUDGET_PER_LINE)
-    shared = find_anchors(old, new) if len(new) >= _AUTOJUNK_LINES else []
-    a = c = 0
-    for b, d in [*shared, (len(old), len(new))]:
-        budget -= (cost := (b - a) * (d - c))
-        if budget < 0:
-            budget += cost
-            yield "replace", a, b, c, d
-        else:
-            for kind, *offsets in SequenceMatcher(None, old[a:b], new[c:d]).get_opcodes():
-                yield kind, offsets[0] + a, offsets[1] + a, offsets[2] + c, offsets[3] + c
-        yield "equal", b, min(b + 1, len(old)), d, min(d + 1, len(new))
-        a, c = b + 1, d + 1
-
-
-def _merge_equal_runs(opcodes: Iterable[Opcode]) -> list[Opcode]:
-    joined: list[Opcode] = []
-    for opcode in opcodes:
-        if joined and opcode[0] == "equal" == joined[-1][0]:
-            _, old_start, _, new_start, _ = joined.pop()
-            joined.append(("equal", old_start, opcode[2], new_start, opcode[4]))
-        else:
-            joined.append(opcode)
-    return joined
+    old_start = new_start = 0
+    for run in (Match(0, 0, prefix), *known_runs, Match(old_end, new_end, suffix)):
+        old_segment, new_segment = old[old_start : run.a], new[new_start : run.b]
+        if 0 < (cost := len(old_segment) * len(new_segment)) <= budget:
+            budget -= cost
+            for block in SequenceMatcher(None, old_segment, new_segment).get_matching_blocks():
+                yield Match(old_start + block.a, new_start + block.b, block.size)
+        yield run
+        old_start, new_start = run.a + run.size, run.b + run.size
 
 
 def _common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
     pairs = enumerate(zip(old, new, strict=False))
     return next((index for index, (ours, theirs) in pairs if ours != theirs), min(len(old), len(new)))
-
-
-def _group_opcodes(opcodes: list[Opcode]) -> Iterator[list[Opcode]]:
-    """Group nearby changes into hunks, with context lines."""
-    group: list[Opcode] = []
-    for index, (kind, a, b, c, d) in enumerate(opcodes):
-        if kind != "equal":
-            group.append((kind, a, b, c, d))
-            continue
-        before, after = _CONTEXT_LINES if index else 0, _CONTEXT_LINES if index < len(opcodes) - 1 else 0
-        if b - a <= before + after:
-            group.append((kind, a, b, c, d))
-            continue
-        if index:
-            group.append((kind, a, a + before, c, c + before))
-            yield group
-        group = [(kind, b - after, b, d - after, d)] if after else []
-    if any(kind != "equal" for kind, *_ in group):
-        yield group
 
 
 def _format_range(start: int, end: int) -> str:
@@ -178,10 +154,11 @@ def _format_range(start: int, end: int) -> str:
     return str(begin) if length == 1 else f"{begin},{length}"
 
 
-def find_anchors(old: Sequence[str], new: Sequence[str]) -> list[Anchor]:
+def _find_anchors(old: Sequence[str], new: Sequence[str]) -> list[Anchor]:
     """Return the longest common subsequence of the lines that occur exactly once in each text."""
     old_counts, new_counts = Counter(old), Counter(new)
     new_indexes = {line: index for index, line in enumerate(new) if new_counts[line] == 1}
+    # This is patience sorting: `ends[n]` ends the chain of n + 1 anchors with the lowest new index.
     lowest: list[int] = []
     ends: list[Anchor] = []
     previous: dict[Anchor, Anchor | None] = {}
@@ -192,14 +169,9 @@ def find_anchors(old: Sequence[str], new: Sequence[str]) -> list[Anchor]:
             previous[anchor] = ends[length - 1] if length else None
             lowest[length : length + 1] = [anchor[1]]
             ends[length : length + 1] = [anchor]
-    return _backtrack(ends[-1] if ends else None, previous)
-
-
-def _backtrack(last: Anchor | None, previous: dict[Anchor, Anchor | None]) -> list[Anchor]:
-    chain = []
-    while last is not None:
-        chain.append(last)
-        last = previous[last]
+    chain = ends[-1:]
+    while chain and (earlier := previous[chain[-1]]):
+        chain.append(earlier)
     return chain[::-1]
 
 

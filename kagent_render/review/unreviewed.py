@@ -40,43 +40,31 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
 
 
 def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
+    """Yield the gaps that may now deploy something else. An untouched gap must not fail every review."""
     old, new = base.view.gaps, head.view.gaps
-    places = {gap.path for gap in new}
+    new_paths = {gap.path for gap in new}
+    vanished = [gap for gap in old if gap.path not in new_paths]
     for gap in new:
         # A gap may move to another file, but staging's content says nothing about production's.
-        earlier = [other for other in old if other.path == gap.path] or [
-            other for other in old if other.path not in places
-        ]
-        if all(other.content != gap.content for other in earlier):
-            deleted = {
-                path
-                for other in earlier
-                if other.path == gap.path and other.message == gap.message
-                for path in other.inputs
-            }
-            yield replace(gap, inputs=gap.inputs | deleted)
-    # An unread file may stop mentioning kagent, and still deploy it.
-    unread, contents = set(head.inventory.unread), [gap.content for gap in new]
-    for gap in old:
-        if (
-            gap.path not in places
-            and gap.content not in contents
-            and has_changed(base.inventory, head.inventory, gap.path)
-        ):
-            is_deleted = not head.inventory.checkout.exists(gap.path)
-            if (gap.path in unread and gap.path in base.inventory.unread) or (is_deleted and gap.restricts):
-                yield gap
+        in_same_file = [earlier for earlier in old if earlier.path == gap.path]
+        if all(earlier.content != gap.content for earlier in in_same_file or vanished):
+            # The cause may be a deleted file, which only the old gap lists.
+            old_inputs = [earlier.inputs for earlier in in_same_file if earlier.message == gap.message]
+            yield replace(gap, inputs=gap.inputs.union(*old_inputs))
+    for gap in vanished:
+        has_moved = any(later.content == gap.content for later in new)
+        if has_moved or not has_changed(base.inventory, head.inventory, gap.path):
+            continue
+        # An unread file may stop mentioning kagent, and still deploy it.
+        is_still_unread = gap.path in base.inventory.unread and gap.path in head.inventory.unread
+        restores_defaults = gap.restricts and not head.inventory.checkout.exists(gap.path)
+        if is_still_unread or restores_defaults:
+            yield gap
 
 
 def _diff_file(base: Side, head: Side, path: str) -> Patch:
     old, new = base.inventory.checkout.read_any(path), head.inventory.checkout.read_any(path)
-    kind = (
-        ChangeKind.CHANGED
-        if (old is None) == (new is None)
-        else ChangeKind.ADDED
-        if old is None
-        else ChangeKind.REMOVED
-    )
+    kind = ChangeKind.between(old, new)
     old, new = old or b"", new or b""
     if b"\0" in old + new or max(len(old), len(new)) > MAX_TEXT_FILE_BYTES:
         return Patch("", kind, note="the file is binary or too large to show")

@@ -38,6 +38,7 @@ from kagent_render.review.facts import (
     setting_facts,
 )
 from kagent_render.review.topics import Topic
+from kagent_render.sources.checkout import is_within
 
 HARMLESS_FIELDS: Final = (
     *("iconUrl", "documentationUrl", "provider", "version", "a2aConfig", "stream", "context.compaction"),
@@ -57,6 +58,17 @@ _MODELED_FIELDS: Final = (
 
 _TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
 _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
+_RUNTIME_DIRECTORIES: Final = (
+    "/config",
+    "/skills",
+    "/app",
+    "/usr",
+    "/bin",
+    "/.kagent",
+    "/run/secrets",
+    "/var/run/secrets",
+)
+_LOGIN_VARIABLE: Final = re.compile(r"(^|_)(TOKEN|PASSWORD|API_KEY|PAT)$")
 _SHELL_TOOLS: Final = "bash, read_file, write_file, edit_file"
 """The tools that kagent 0.x gives an agent that has skills."""
 
@@ -82,7 +94,7 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
 
 
-def _is_within(field: str, names: Sequence[str]) -> bool:
+def _is_part_of(field: str, names: Sequence[str]) -> bool:
     return any(field == name or field.startswith((f"{name}.", f"{name}[")) for name in names)
 
 
@@ -95,22 +107,50 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         if field.endswith("summarizer.promptTemplate"):
             yield replace(fact, topic=topics.PROMPT, name="compaction summarizer.promptTemplate")
         elif fact.value == "{}" and any(modeled.startswith(f"{field}.") for modeled in _MODELED_FIELDS):
-            continue
-        elif not is_known or not _is_within(field, _MODELED_FIELDS):
-            is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
-            yield replace(fact, topic=topics.HARMLESS if is_harmless else topics.SETTING, name=field)
+            continue  # An empty block, such as `deployment: {}`, whose fields have their own rules.
+        elif not is_known or not _is_part_of(field, _MODELED_FIELDS):
+            is_harmless = is_known and _is_part_of(field, HARMLESS_FIELDS)
+            topic = topics.HARMLESS if is_harmless else topics.SETTING
+            yield replace(fact, topic=topic, name=field, parent=_mount_scope(member, field))
     # A field with a rule of its own may have parts that the rule does not know, such as a `Builtin` tool.
     resolved_tools = {use.field[:4] for use in member.uses if use.tool}
     for at, _ in v0.check_shape(spec, v0.AGENT_SHAPE, ("spec",)):
         parent = re.sub(r"^spec\.((declarative|byo)\.)?", "", v0.format_pattern(at[:-1]))
         is_reported = at[:4] in resolved_tools and "headersFrom" not in at  # by `_use_facts`
-        if _is_within(parent, _MODELED_FIELDS) and not is_reported:
+        if _is_part_of(parent, _MODELED_FIELDS) and not is_reported:
             for fact in setting_facts(path, f"{v0.format_pattern(at[:-1])}.", {at[-1]: member.get(*at)}):
                 yield replace(fact, field=None)  # No rule applies, even if the name looks familiar.
     for name, value in as_mapping(member.get("metadata", "annotations")).items():
+        # An agent's annotations may reach its Pod, where one can inject a sidecar or a cloud role.
         topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
         yield literal_fact(topic, path, f"annotation {name}", str(value))
     yield from _variable_facts(path, agent)
+
+
+def _mount_scope(member: Member, field: str) -> str:
+    """Return a scope for a field of a mount that only gives access, so that removing the whole mount passes.
+
+    That is a Secret or a directory of the node, in kagent's own image. Another image might read its
+    restrictions from there.
+    """
+    if not field.startswith("deployment.volumeMounts.") or not _is_declarative(member):
+        return ""
+    pod, name = member.get(*v0.DECLARATIVE, "deployment"), field.split(".")[2]
+    volume, mount = (_find_named(get_list(pod, key), name) for key in ("volumes", "volumeMounts"))
+    gives_access = get_field(volume, "secret") or get_field(volume, "hostPath")
+    # A mount can also hide the agent's configuration, its code, its account's token or part of another mount.
+    others = [other for other in get_list(pod, "volumeMounts") if other is not mount]
+    occupied = [*_RUNTIME_DIRECTORIES, *(str(get_field(other, "mountPath")).rstrip("/") for other in others)]
+    hides_files = any(is_within(str(get_field(mount, "mountPath")), directory) for directory in occupied)
+    return f"mount {member.path} {name}" if gives_access and not hides_files else ""
+
+
+def _is_declarative(member: Member) -> bool:
+    return bool(member.get(*v0.DECLARATIVE)) and member.get("spec", "type") != "BYO"
+
+
+def _find_named(items: Sequence[object], name: str) -> object:
+    return next((item for item in items if get_field(item, "name") == name), None)
 
 
 def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
@@ -147,7 +187,15 @@ def _pod_facts(member: Member, agent: Document) -> Iterator[Fact]:
         if words:
             yield Fact(topics.COMMAND, path, name, format_command(list(map(str, words))), repr(words))
     for variable in get_list(pod, "env"):
-        yield _value_fact(topics.VARIABLE, path, variable)
+        fact = _value_fact(topics.VARIABLE, path, variable)
+        # kagent's own image uses a token only to log in elsewhere, so removing it passes, as removing any
+        # whole scope does. Another image may check its callers with it, and another name may be READ_ONLY.
+        is_login = get_field(variable, "valueFrom", "secretKeyRef") and _LOGIN_VARIABLE.search(fact.name)
+        yield (
+            replace(fact, parent=f"login {path} {fact.name}")
+            if is_login and _is_declarative(member)
+            else fact
+        )
     for volume in get_list(pod, "volumes"):
         source = {key: value for key, value in as_mapping(volume).items() if key != "name"}
         yield Fact(
@@ -177,23 +225,17 @@ def _value_fact(
 
 def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
     """Return whether each MCP tool needs approval, by (server label, tool). A None tool means all tools."""
-    grants = [
-        (use.label, get_list(server, "toolNames"), get_list(server, "requireApproval"))
-        for use in member.uses
-        if use.is_server
-        for server in [use.tool["mcpServer"]]
-    ]
+    bindings = [(use.label, use.tool["mcpServer"]) for use in member.uses if use.is_server]
     approvals = {}
-    for label, name in (
-        (server, name) for server, names, guarded in grants for name in names or [None, *guarded]
-    ):
-        flags = {
-            name in guarded
-            for server, names, guarded in grants
-            if server == label and name in (names or [name])
-        }
-        value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
-        approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
+    for label, binding in bindings:
+        same_server = [other for other_label, other in bindings if other_label == label]
+        # A binding without `toolNames` gives all tools, and may still require approval for some.
+        for name in get_list(binding, "toolNames") or [None, *get_list(binding, "requireApproval")]:
+            giving = [other for other in same_server if name in (get_list(other, "toolNames") or [name])]
+            flags = {name in get_list(other, "requireApproval") for other in giving}
+            value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
+            # kagent does not promise that the stricter of two bindings wins.
+            approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
     return expand_pinned(approvals, list_pinned(member), is_enforced=False)
 
 

@@ -252,11 +252,6 @@ class Finder:
         return [candidate for path in self.build_files for candidate in self.candidates(path)]
 
     @cached_property
-    def tops(self) -> list[Candidate]:
-        """The top-level builds in the repository: those that no other build includes."""
-        return self.outermost(self.all_candidates)
-
-    @cached_property
     def build_files(self) -> list[str]:
         """All files that may define a kustomization, a Flux or Argo CD object, or a Helm release."""
         return [

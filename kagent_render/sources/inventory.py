@@ -3,6 +3,10 @@
 Building everything would be slow, so the search starts from the manifests as they are written. It builds a
 source if that mentions kagent, if an agent's references lead into it, or if it differs between the compared
 versions. It repeats this until nothing new turns up. All paths are relative to the repository.
+
+A source (see `kinds.py`) is a plain file, a kustomize build or a Helm release. A deployer is a Flux or
+Argo CD object that defines one. A gap is a source that failed to build, or a file that may deploy agents in a
+way that we cannot build, such as Terraform (see `unread.py`). A review fails if a gap changes.
 """
 
 from __future__ import annotations
@@ -262,12 +266,13 @@ class Inventory:
         for source in (*self.sources, *self._releases):
             twin = theirs.get(source.label)
             if source.matters or (twin and twin.matters) or source.is_needed(needs):
+                # Whatever deploys a source can also patch it.
                 for outer in source.chain:
                     outer.matters = True
+            if source.is_tried:
+                continue
             # An edit alone does not justify downloading a chart.
-            if not source.is_tried and (
-                source.matters or twin or (not source.is_remote and is_changed(source))
-            ):
+            if source.matters or twin or (not source.is_remote and is_changed(source)):
                 chosen.append(source)
         # A release is read again once the sources of its definition, repository and values have been built.
         first = []
@@ -303,7 +308,7 @@ class Inventory:
                 # A chart that nothing installs could go into any namespace.
                 if source.definition and not may_be_same(source.release.namespace, namespace):
                     continue
-                if source.may_provide(name) and not source.is_built:
+                if source.may_name(name) and not source.is_built:
                     named.append(source.label)
                 if source.definition and source.release.namespace == namespace:
                     neighbors.append(source.label)
@@ -321,9 +326,8 @@ def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:
 
 def has_changed(base: Inventory, head: Inventory, path: str) -> bool:
     """Return whether a file, link or submodule differs between two versions."""
-    return base.checkout.read_any(path) != head.checkout.read_any(path) or base.unreadable.get(
-        path
-    ) != head.unreadable.get(path)
+    has_other_target = base.unreadable.get(path) != head.unreadable.get(path)
+    return has_other_target or base.checkout.read_any(path) != head.checkout.read_any(path)
 
 
 def complete_both(base: Inventory, head: Inventory) -> None:
@@ -340,7 +344,7 @@ def complete_both(base: Inventory, head: Inventory) -> None:
             old, new = base.checkout.peek(path), head.checkout.peek(path)
             if old != new:
                 lines |= set(old.splitlines()) ^ set(new.splitlines())
-        # Using a variable does not change its value.
+        # Using a variable does not change its value, so `${NAME}` is skipped, unlike `data: {NAME: x}`.
         return set(
             re.findall(r"(?<![\w{])\w+", b"\n".join(lines).replace(b": {", b": ").decode(errors="replace"))
         )

@@ -199,6 +199,10 @@ class Source:
         """Return whether the source may define an agent, or something that an agent refers to."""
         return not needs.reached.isdisjoint(self.objects)
 
+    def guess_secrets(self, _graph: ObjectGraph, /) -> Iterator[Document]:
+        """Yield the Secrets, and the objects that create them, that agents hidden in `gaps` may use."""
+        return iter(())
+
     def build(self) -> None:
         """Set `objects`, `settings`, `gaps` and `is_built`."""
         self.is_built = True
@@ -579,8 +583,8 @@ class HelmSource(Source):
             if self.is_tried or not mentions_compiled_version(self.checkout.peek(path))
         }
 
-    def may_provide(self, name: str) -> bool:
-        """Return whether a Service is named after the release or its chart, or by its values."""
+    def may_name(self, name: str) -> bool:
+        """Return whether an object is named after the release or its chart, or by its values."""
         release = self.release
         if f"-{release.name or release.chart_name}-" in f"-{name}-" or name in (
             release.chart_name,
@@ -601,6 +605,15 @@ class HelmSource(Source):
             is_listed = self.definition is None
             return is_listed or is_kagent_chart(self.release.chart.name)
         return mentions_kagent(self._text)
+
+    def guess_secrets(self, graph: ObjectGraph, /) -> Iterator[Document]:
+        """See `Source`."""
+        if (self.is_built and not self._build.missing) or not mentions_kagent(self._text):
+            return
+        for name in graph.list_names("Secret"):
+            # Unless its values name another, kagent's chart uses a Secret such as `kagent-openai`.
+            if name.startswith("kagent-") or self.may_name(name):
+                yield from graph.find("Secret", self.release.namespace, name)
 
     def build(self) -> None:
         """See `Source`."""

@@ -234,6 +234,10 @@ class ObjectGraph:
             document for scope, document in self._index.get((kind, name), ()) if may_be_same(scope, namespace)
         ]
 
+    def list_names(self, kind: str) -> list[str]:
+        """Return the names under which `find` has objects of a kind, in any namespace."""
+        return [name for indexed_kind, name in self._index if indexed_kind == kind and name != ANY]
+
     def resolve(self, reference: Reference) -> list[Document]:
         """Return the objects that a reference may point to. Callers must not modify the result."""
         if reference not in self._resolved:

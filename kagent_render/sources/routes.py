@@ -45,16 +45,6 @@ class Route:
     external_hosts: list[str] = field(default_factory=list)
     accounts_by_workload: list[tuple[Document, NamespacedName]] = field(default_factory=list)
 
-    @property
-    def workloads(self) -> list[Document]:
-        """The objects that run Pods at the end of the route."""
-        return list(dict.fromkeys(workload for workload, _ in self.accounts_by_workload))
-
-    @property
-    def accounts(self) -> list[NamespacedName]:
-        """The ServiceAccounts of the workloads' Pods."""
-        return list(dict.fromkeys(account for _, account in self.accounts_by_workload))
-
 
 @value_class
 class _Request:

@@ -90,6 +90,7 @@ class UnreadFinder:
             return None  # The file is commented out. Beyond ASCII, YAML has other line breaks.
         if commands := [command for command in _HELM_COMMAND.findall(data) if mentions_kagent(command)]:
             return self._check_script(path, commands)
+        # A script or template can apply manifests itself. Dropping NUL bytes finds them in UTF-16 too.
         if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):
             return self._gap(path, "this file has kagent objects that nothing builds", _USE_MANIFESTS)
         if self._is_kagent_values(path):
@@ -180,11 +181,13 @@ class UnreadFinder:
             if parent or "values" in path
         ):
             return True
+        # Hidden directories hold the settings of CI and editors, which often mention kagent.
         if path.startswith("."):
             return False
         data = self._read(path)
         if "values" in path.lower() and mentions_kagent(path.encode() + re.sub(rb"(?m)^\s*#.*", b"", data)):
             return True
+        # Values are often named after their chart, as in `kagent.yaml` or `kagent/prod.yaml`.
         if any(map(is_kagent_chart, posixpath.splitext(path)[0].split("/")[-2:])):
             return bool(parse_values(data))
         # Values may be kept far from their chart, under any name. They then have only the chart's keys.

@@ -75,7 +75,21 @@ FINDER = files(agent=agent(uses("find")))
 LOGGED_IN = files(agent=agent(uses("find", headersFrom=login("db"))))
 HTTP, HTTPS = (files(server=remote(url=f"{scheme}://db.example.com/mcp")) for scheme in ("http", "https"))
 
+
+def with_secret(variable: str = "GITHUB_TOKEN", path: str = "/keys", kind: str = "secret") -> dict[str, str]:
+    pod = {
+        "env": [{"name": variable, "valueFrom": {"secretKeyRef": {"name": "github", "key": "token"}}}],
+        "volumes": [{"name": "keys", kind: {"secretName" if kind == "secret" else "name": "keys"}}],
+        "volumeMounts": [{"name": "keys", "mountPath": path, "readOnly": True}],
+    }
+    return files(agent=agent(deployment=pod))
+
+
 RISKY = {
+    "login at another port": (LOGGED_IN | HTTPS, files(server=remote(url="https://db.example.com:9443/mcp"))),
+    "restricting variable removed": (with_secret(variable="READ_ONLY"), files(agent=agent())),
+    "mount over the configuration removed": (with_secret(path="/config/agent"), files(agent=agent())),
+    "mount of settings removed": (with_secret(kind="configMap"), files(agent=agent())),
     "new tool with a new read-only claim": ({}, FINDER | READ_ONLY),
     "read-only claim for another address": (FINDER | READ_ONLY, HTTPS),
     "login over plain HTTP": (LOGGED_IN | HTTPS, HTTP),
@@ -194,6 +208,7 @@ WIDENING = {
     "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
 }
 NARROWING = {
+    "Secrets removed from the agent's Pod": (with_secret(), files(agent=agent())),
     "renamed weaker role": ({}, files(roles=[], other=grant("new", rule("get", "pods")))),
     "fewer namespaces": ({}, files(roles=binding("shop/admin", "admin"))),
     "fewer verbs": (files(roles=grant("a", SECRETS)), files(roles=grant("b", rule("get", "secrets")))),
@@ -211,6 +226,14 @@ NARROWING = {
     "removed agent": ({}, files(agent=[])),
 }
 NEUTRAL = {
+    "first token limit": ({}, files(model=model(openAI={"maxTokens": 4096}))),
+    "renamed account": (
+        {},
+        files(
+            server=[remote(), manifest("ServiceAccount", "ops/new"), *workload(account="new")],
+            roles=binding("admin", "cluster-admin", "ops/new"),
+        ),
+    ),
     "renamed role": (files(roles=grant("a", SECRETS)), files(roles=[], moved=grant("b", SECRETS))),
     "split role": (
         files(roles=grant("a", SECRETS)),
@@ -246,3 +269,29 @@ def test_new_agent_without_tools_is_risky_only_with_a_shell(
     repo.render()
     result = repo.run("diff").json
     assert (result["widens"], result["risky"]) == (True, is_risky)
+
+
+def test_changed_variables_are_named(repo: Repository) -> None:
+    review(repo, {}, files(server=server(env=[{"name": "MODE", "value": "admin"}])))
+    assert [change["detail"] for change in repo.run("diff").json["agents"][0]["changes"]] == ["env MODE"]
+
+
+def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
+    authentication = {"header": "x-key", "secretKeyRef": {"name": "admin", "key": "key"}}
+    policy = {"destinations": [{"origin": "https://api.example.com", "authentication": authentication}]}
+    write_shop(repo.path, {"policy": policy}, target="kagent/v1")
+    clerk = (repo.path / "clerk.yaml").read_text()
+    write_shop(repo.path, {"policy": policy, "clerk": {"egressPolicyRefs": None}}, target="kagent/v1")
+    repo.write({"porter.yaml": clerk.replace("clerk", "porter")})
+    repo.commit()
+    repo.write({"clerk.yaml": clerk})
+    (changed,) = repo.run("diff").json["agents"]
+    assert [change["topic"] for change in changed["changes"] if change["risky"]] == ["ability"]
+
+
+def test_prompt_moves_to_a_config_map(repo: Repository) -> None:
+    write_shop(repo.path, {"root": {"systemPrompt": "Sell."}})
+    repo.commit()
+    write_shop(repo.path, {"root": {"systemPrompt": None, "systemPromptFrom": {"name": "text", "key": "a"}}})
+    repo.write(files(text=manifest("ConfigMap", "shop/text", data={"a": "Sell."})))
+    assert [changed["effect"] for changed in repo.run("diff").json["agents"]] == ["neutral"]

@@ -12,6 +12,10 @@ GATEWAY = manifest("Gateway", "edge/hub", spec={"listeners": [{"hostname": "*.co
 BACKEND = {"kind": "AgentgatewayBackend", "name": "servers"}
 
 
+def accounts(route: Route) -> list[tuple[str, str]]:
+    return [account for _, account in route.accounts_by_workload]
+
+
 def trace(url: str, *objects: Json) -> Route:
     return Routes(parse([*workload(), *workload("ops/other", "other"), *objects])).trace(url, "ops")
 
@@ -28,7 +32,7 @@ def http_route(name: str, backend: Json, path: str = "/mcp", **spec: Any) -> Jso
 def test_spellings_of_a_service(host: str) -> None:
     route = trace(f"http://{host}/mcp")
     assert [document.ref.kind for document in route.objects] == ["Service", "Deployment"]
-    assert (route.accounts, route.dead_ends) == ([("ops", "tools")], [])
+    assert (accounts(route), route.dead_ends) == ([("ops", "tools")], [])
 
 
 @pytest.mark.parametrize("url", ["http://hub.edge/mcp", "https://tools.corp.example/mcp/"])
@@ -51,14 +55,14 @@ def test_gateway_with_policy_and_unrelated_routes(url: str, target: Json) -> Non
         manifest("AgentgatewayPolicy", "ops/allow", spec={"targetRefs": [BACKEND]}),
     )
     assert {document.ref.name for document in route.objects} == {"hub", "mcp", "servers", "allow", "tools"}
-    assert (route.accounts, route.dead_ends, route.external_hosts) == ([("ops", "tools")], [], [])
+    assert (accounts(route), route.dead_ends, route.external_hosts) == ([("ops", "tools")], [], [])
 
 
 def test_external_name_and_ingress() -> None:
     paths = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "tools"}}}]
     ingress = manifest("Ingress", "ops/in", spec={"rules": [{"host": "a.example", "http": {"paths": paths}}]})
     alias = manifest("Service", "alias", spec={"externalName": "a.example"})
-    assert trace("http://alias/mcp", ingress, alias).accounts == [("ops", "tools")]
+    assert accounts(trace("http://alias/mcp", ingress, alias)) == [("ops", "tools")]
 
 
 @pytest.mark.parametrize(
@@ -71,7 +75,7 @@ def test_operators(host: str, account: str) -> None:
         manifest("MCPServer", "hive", TOOLHIVE, spec={"groupRef": {"name": "group"}}),
         manifest("VirtualMCPServer", "all", TOOLHIVE, spec={"config": {"groupRef": "group"}}),
     )
-    assert route.accounts == [("ops", account)]
+    assert accounts(route) == [("ops", account)]
 
 
 def test_routes_that_end_early() -> None:
@@ -82,7 +86,7 @@ def test_routes_that_end_early() -> None:
     assert trace("http://empty/mcp", empty).dead_ends == [("ops", "empty")]
     assert trace("https://tools.com/mcp").external_hosts == ["tools.com"]
     assert trace("http://tools/mcp", endpoints).external_hosts == ["10.0.0.1"]
-    assert trace("http://loop/mcp", loop).workloads == []
+    assert trace("http://loop/mcp", loop).accounts_by_workload == []
 
 
 @pytest.mark.parametrize(

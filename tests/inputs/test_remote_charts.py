@@ -249,3 +249,19 @@ def test_local_run_gets_the_charts_model(bare: Repository, server: ScriptedServe
     bare.write({**INSTALLERS["entrypoint"](server.url, "0.1.0", {}), "agent.yaml": agent()})
     assert b"gpt-5-mini" in b"".join(Project.open(bare.path).preview().files.values())
     assert "gpt-5-mini" not in bare.render()
+
+
+def test_secrets_of_a_chart_that_cannot_be_built_are_reviewed(bare: Repository) -> None:
+    def secrets(value: str) -> dict[str, Any]:
+        return {
+            f"{name}.yaml": {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": name, "namespace": "kagent"},
+                "stringData": {"key": value},
+            }
+            for name in ("kagent-openai", "claude", "backup")
+        }
+
+    release = with_flux("https://charts.invalid", "1.0.0", {"apiKeySecretRef": "claude"})
+    assert bare.review(release | secrets("old"), secrets("new")) == ["Secret claude", "Secret kagent-openai"]

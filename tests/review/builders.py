@@ -88,7 +88,7 @@ def hostile_review(text: str) -> Review:
         text,
         text,
         ChangeKind.CHANGED,
-        topics.SKILL.rule.changed.classify("", ""),
+        topics.Effect.WIDENS,
         "1",
         "2",
         (Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"), ""),),

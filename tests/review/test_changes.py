@@ -13,19 +13,12 @@ from kagent_render.review import topics
 from kagent_render.review.changes import (
     HIDDEN_CHANGE_NOTE,
     REDACTED_ADDITION_NOTE,
-    Change,
     ChangeKind,
-    TrackedField,
-    agent_fields,
     compare_facts,
-    find_unexplained_edits,
-    lock_fields,
 )
 from kagent_render.review.facts import Fact, flatten, literal_fact
 from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.topics import PLACEHOLDER_SUFFIX, TOPICS, Effect, Topic
-from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
-from tests.compiler.lock.locks import full_lock
 
 _NAMES = st.sampled_from(["", "a", "b", "a/b", "`|<"])
 _OPPOSITE = {
@@ -83,8 +76,6 @@ _AMBIGUOUS_VALUES: list[object] = [
 ACCESS_KEY = "AKIA" + "A" * 16
 _PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
 
-_TOOL = Change(topics.TOOL, "", "find", ChangeKind.ADDED, Effect.WIDENS, None, "")
-_LABEL = Change(topics.LABEL, "", "l", ChangeKind.CHANGED, Effect.NEUTRAL, "a", "b")
 # Merged values are reported only if they widen access, so they depend on the direction.
 _SYMMETRIC_TOPICS = [topic for topic in TOPICS if topic != topics.MERGED]
 _FACTS = st.lists(
@@ -279,38 +270,3 @@ def test_booleans_are_never_redacted() -> None:
 def test_redacted_values_have_different_fingerprints() -> None:
     one, two = (literal_fact(topics.VARIABLE, "", "PASSWORD", value) for value in ("a", "b"))
     assert (one.value, one.fingerprint == two.fingerprint) == (two.value, False)
-
-
-FIELD_CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effect]]]] = [
-    (TrackedField("1", (topics.TOOL,)), TrackedField("1", (topics.TOOL,)), [], []),
-    (TrackedField("1", (topics.TOOL,)), TrackedField("2", (topics.TOOL,)), [_TOOL], []),
-    (
-        TrackedField("1", (topics.TOOL,)),
-        TrackedField("2", (topics.TOOL,)),
-        [_LABEL],
-        [("edit", Effect.NEUTRAL)],
-    ),
-    (TrackedField("1", ()), TrackedField("2", ()), [_TOOL], [("edit", Effect.NEUTRAL)]),
-    (TrackedField("1", None), TrackedField("2", None), [_TOOL, _LABEL], [("other", Effect.WIDENS)]),
-]
-
-
-@pytest.mark.parametrize(("before", "after", "changes", "expected"), FIELD_CASES)
-def test_unexplained_edit_is_reported(
-    before: TrackedField, after: TrackedField, changes: list[Change], expected: list[tuple[str, Effect]]
-) -> None:
-    edits = find_unexplained_edits({"f": before}, {"f": after}, changes)
-    assert [(change.topic.name, change.effect) for change in edits] == expected
-
-
-def test_every_pair_lock_digest_is_tracked() -> None:
-    lock = full_lock()
-    templates = {(template.name, field) for template in lock.templates for field in template.fields}
-    inputs = {(entry.kind, entry.name, entry.key) for entry in lock.inputs}
-    digests = [name for name in lock_fields(lock) if not name.endswith(" is external")]
-    assert len(digests) == len(lock.harness.fields) + len(templates) + len(inputs)
-
-
-def test_every_platform_agent_lock_digest_is_tracked() -> None:
-    lock = full_agent_lock()
-    assert len(agent_fields(lock)) == len(lock.agent.fields) + sum(len(p.fields) for p in lock.plugins)

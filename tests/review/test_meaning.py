@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.review.fields import compare_fields
+from kagent_render.review.fields import combine, compare_fields
 from kagent_render.review.textdiff import config_diff
 from tests.inputs.repository import Repository
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
@@ -41,7 +41,12 @@ def kmcp(**deployment: Any) -> Files:
 
 
 @pytest.mark.parametrize(
-    "edit", [renamed_server(), {"clerk.yaml": agent("cashier", {"description": "The clerk."}, tools=[READ])}]
+    "edit",
+    [
+        renamed_server(),
+        {"shared.yaml": MODEL.replace("name: model", "name: chat") + SERVER, **clerk(modelConfig="chat")},
+        {"clerk.yaml": agent("cashier", {"description": "The clerk."}, tools=[READ])},
+    ],
 )
 def test_rename_is_one_neutral_line(repo: Repository, edit: Files) -> None:
     assert review(repo, {}, edit).status == 0
@@ -106,6 +111,9 @@ def test_branch_is_not_blamed_for_main(repo: Repository) -> None:
     repo.commit()
     git(repo.path, "checkout", "--quiet", "topic")
     assert read_review(repo, "main") == ["No agent changed: 1 agent unchanged"]
+    assert "no merge base" not in run("diff", "main", cwd=repo.path).out
+    git(repo.path, "clone", "--quiet", "--depth=1", "--no-single-branch", repo.path.as_uri(), "shallow")
+    assert "no merge base" in run("diff", "origin/main", cwd=repo.path / "shallow").out
 
 
 def test_new_tool_is_visible_in_markdown_and_annotated(repo: Repository) -> None:
@@ -165,11 +173,43 @@ def test_diff_of_an_object_hides_passwords(text: str) -> None:
 @pytest.mark.parametrize(("arguments", "status"), [(["--read-only"], 0), ([], 1)])
 def test_same_server_through_a_remote_server(repo: Repository, arguments: list[str], status: int) -> None:
     remote = manifest("RemoteMCPServer", "files", {"description": "", "url": "http://files.shop:3000/mcp"})
-    edit = kmcp(port=3000, args=arguments) | clerk(tools=[tool("files", toolNames=["list"])])
-    result = review(repo, kmcp(port=3000, args=["--read-only"]), {**edit, "remote.yaml": remote})
-    assert result.status == status, changes(result)
+    common = {"port": 3000, "secretRefs": [{"name": "login"}]}
+    edit = kmcp(**common, args=arguments) | clerk(tools=[tool("files", toolNames=["list"])])
+    result = review(repo, kmcp(**common, args=["--read-only"]), {**edit, "remote.yaml": remote})
+    assert (result.status, changes(result, "narrows")) == (status, []), changes(result)
 
 
 @pytest.mark.parametrize(("path", "status"), [("kagent/helper.yaml", 1), ("logs/shipper.yaml", 0)])
 def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, status: int) -> None:
     assert review(repo, {}, {path: manifest("Agent", "helper", {}, "example.dev/v1")}).status == status
+
+
+@pytest.mark.parametrize(
+    ("fields", "effect"),
+    [
+        ({"volumeMounts": [{"name": "logs", "readOnly": True}]}, "narrows"),
+        ({"volumeMounts": [{"name": "policy"}]}, "widens"),
+        ({"ports": [{"containerPort": 443}]}, "widens"),
+        ({"args": ["--upstream=http://127.0.0.1:8084"]}, "widens"),
+        ({"securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}}, "widens"),
+    ],
+)
+def test_removed_sidecar_widens_if_it_may_guard_the_server(fields: dict[str, Any], effect: str) -> None:
+    main, sidecar = {"name": "main", "image": "a"}, {"name": "side", "image": "b", **fields}
+    found = compare_fields([main, sidecar], [main], "spec.template.spec.containers")
+    assert combine(change.effect for change in found) == effect
+
+
+@pytest.mark.parametrize(
+    ("field", "old", "new", "effect"),
+    [
+        ("securityContext.runAsGroup", None, 1000, "narrows"),
+        ("securityContext.runAsGroup", 1000, 999, "widens"),
+        ("tools", [{"mcp": {"tools": ["erase"]}}], None, "narrows"),
+        ("tools", [{"mcp": {"tools": ["erase"], "requireApproval": True}}], None, "widens"),
+        ("tools", [{"mcp": {"tools": ["erase"]}}], [{"mcp": {"tools": []}}], "widens"),
+        ("tools", ["read"], None, "widens"),
+    ],
+)
+def test_direction_of_a_field(field: str, old: object, new: object, effect: str) -> None:
+    assert [change.effect for change in compare_fields(old, new, f"spec.{field}")] == [effect]

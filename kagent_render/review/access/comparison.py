@@ -1,4 +1,8 @@
-"""Compare what an agent can do in two versions. Only meaning counts, not the names of roles or servers."""
+"""Compare what an agent can do in two versions. Only meaning counts, not the names of roles or servers.
+
+A gain fails `--fail-on risk`, except for an ability that needs approval, and a permission whose use the
+abilities already show.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,7 @@ from kagent_render.manifests.v0 import OLD_GROUP
 from kagent_render.review import topics
 from kagent_render.review.access.powers import Account, describe_grant, list_direct_powers
 from kagent_render.review.access.profiles import (
+    COMMANDS,
     CONTAINER,
     PROMPT,
     UNENCRYPTED,
@@ -54,6 +59,7 @@ class AccessComparison:
 
     def compare_agent(self, before: AgentVersion | None, after: AgentVersion | None) -> list[Change]:
         """Return what an agent gains and loses. It is None in a version that lacks it."""
+        # A removed agent gains nothing.
         if not (after and after.manifests) or (before and self._is_unaffected(before, after)):
             return []
         # An agent that does not compile is compared field by field. kagent may run it all the same.
@@ -115,6 +121,7 @@ class AccessComparison:
         held = _list_uncataloged_calls(old.tools)
         names = set()
         for address, name in _list_uncataloged_calls(tool for tool in new.tools if not tool.powers) - held:
+            # An agent that had all tools of the server could already call this one.
             if (address, ANY) not in held and (address, name) not in self._reviewed_claims:
                 names.add(name)
         if names:
@@ -133,8 +140,8 @@ class AccessComparison:
     def _compare_trust(self, old: Profile, new: Profile) -> Iterator[Change]:
         """Report Secrets that go to a new place, and images from a new repository."""
         for secret, place in sorted(new.secrets - old.secrets):
-            # A host that already gets a Secret learns nothing new. An agent that can read it itself does.
-            if place in (PROMPT, CONTAINER):
+            # A host that already gets a Secret learns nothing new. An agent that can use it freely gains.
+            if place in (PROMPT, CONTAINER, COMMANDS):
                 yield _gain(topics.ABILITY, f"now gets {secret} in {place}")
             elif (secret, place) not in self._trusted:
                 host = place.removesuffix(UNENCRYPTED)
@@ -167,13 +174,11 @@ def _list_surroundings(side: Side) -> list[object]:
 
 
 def _gain(topic: Topic, name: str, detail: str = "", *, is_risky: bool = True) -> Change:
-    return Change(
-        topic, "", name, ChangeKind.ADDED, Effect.WIDENS, None, None, detail=detail, is_risky=is_risky
-    )
+    return Change(topic, "", name, ChangeKind.ADDED, Effect.WIDENS, detail=detail, is_risky=is_risky)
 
 
 def _loss(topic: Topic, name: str) -> Change:
-    return Change(topic, "", name, ChangeKind.REMOVED, Effect.NARROWS, None, None)
+    return Change(topic, "", name, ChangeKind.REMOVED, Effect.NARROWS)
 
 
 def _place(grant: Grant) -> tuple[str, ...]:
@@ -204,6 +209,7 @@ class _Precedents:
             return (new is not None and new.assumption == old.assumption) or (
                 old.assumption == CHART_DEFAULT and is_replaced
             )
+        # The new grant is unchanged, or comes from the same environment as the old one.
         if new is None or _content(new) in self._old or set(_place(old)) == set(_place(new)):
             return True
         # A grant in another file or build may be for another cluster: staging's role says nothing about
@@ -232,6 +238,7 @@ def _find_uncovered(
             # Having an ability with approval is no precedent for having it without.
             if other.ability not in abilities or (needs_approval and not tool.needs_approval):
                 continue
+            # All namespaces include each one, but not the empty one of an ability outside the cluster.
             is_in_scope = other.namespace == power.namespace or (other.namespace == ANY and power.namespace)
             if is_in_scope and (precedents is None or precedents.accepts(other.grant, power.grant)):
                 held.add(other.extent)
@@ -300,6 +307,7 @@ def _compare_permissions(old: Profile, new: Profile) -> Iterator[Change]:
         # The abilities do not show what unknown code could do, or what only one environment gains.
         is_unexplained = holder in new.opaque or not gained
         if gained := gained or _compare_switched_accounts(old.accounts[holder], new.accounts[holder]):
+            # A permission that gives no ability to any program, such as listing nodes, is never risky.
             is_risky = is_unexplained and any(any(list_direct_powers(grant, EVERYTHING)) for grant in gained)
             detail = " → ".join(map(str, filter(None, (*describe_grant(gained[0]), gained[0].assumption))))
             lines = _format_grants(gained)
@@ -356,6 +364,7 @@ def _compare_logins(old: Profile, new: Profile) -> Iterator[Change]:
         address = tool.server.address if tool.server else ""
         previous = [old_headers[address, name] for name in (tool.name, ANY) if (address, name) in old_headers]
         for name, value in tool.headers:
+            # A new tool is judged by its abilities, and a login that the tool already had is no change.
             if not previous or any(value in values for values in previous):
                 continue
             if isinstance(value, SecretKeyRef):

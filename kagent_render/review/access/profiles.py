@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
@@ -29,13 +30,14 @@ from kagent_render.review.access.powers import Account, Cluster, Power, Step, na
 from kagent_render.review.access.rbac import ANY, EVERYTHING, Grant, Rbac
 from kagent_render.review.access.servers import CHART_SERVER, Server, normalize_address
 from kagent_render.review.facts import tool_approvals
-from kagent_render.review.fields import image_repository
+from kagent_render.review.topics import image_repository
 from kagent_render.review.v0 import list_approvals, read_model
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.routes import Routes
 
 PROMPT: Final = "its prompt"
 CONTAINER: Final = "its container"
+COMMANDS: Final = "the requests of its commands"
 UNENCRYPTED: Final = " over plain HTTP"
 """Added to a host to make a second place where a Secret goes: the network on the way there."""
 _CONVERSATIONS: Final = "its conversations"
@@ -78,7 +80,7 @@ class Profile:
     Attributes:
         accounts: The accounts of each server, by its address, and of each agent's own Pod, by its path.
         opaque: The keys of `accounts` that code of unknown effect can use without approval.
-        secrets: Each Secret key with a place where it goes: a host, `PROMPT` or `CONTAINER`.
+        secrets: Each Secret key with a place where it goes: a host, `PROMPT`, `CONTAINER` or `COMMANDS`.
         images: The repositories of the images and unread skills that run in the agent's own Pods.
     """
 
@@ -229,11 +231,17 @@ class Profiler:
         urls = {url for added in profile.tools[first:] if added.server for url in added.server.urls}
         urls.update(provider.endpoint for provider in bundle.providers if provider.endpoint)
         places = _list_places(urls, bundle.namespace)
+        origins = places | _list_places(bundle.egress, bundle.namespace)
+        logins = set()
         for secret, host in _list_sandbox_secrets(boundary):
             profile.secrets.add((secret, host))
-            if host + UNENCRYPTED in places:
+            if host + UNENCRYPTED in origins:
                 profile.secrets.add((secret, host + UNENCRYPTED))
+            # With an EgressPolicy's login, a shell or an unknown program can do all that the host allows.
+            if host not in places:
+                logins.add((secret, COMMANDS))
         profile.images.update(filter(None, [image_repository(bundle.image)]))
+        # kagent-runtime has no shell, so the agent can only call its tools.
         if bundle.on_kagent_runtime:
             return
         harness = bundle.harness
@@ -243,6 +251,7 @@ class Profiler:
                 f"the program in {image_repository(bundle.image) or 'its Harness'} is unknown", document
             )
             profile.add_unknown(bundle.path, reason, "")
+            profile.secrets |= logins
         # Outside kagent 1.0, its ADK runtime adds a shell only for skills.
         has_skills = any(agent.skills for agent in bundle.agent.members())
         if boundary.adapter.builtin_tools or has_skills or harness.variant in (Variant.CLAUDE, Variant.CODEX):
@@ -251,6 +260,7 @@ class Profiler:
             hosts = [host.rpartition(":")[0] for host in bundle.egress]
             servers = [tool.server for tool in profile.tools[first:] if tool.server]
             self._add_shell(profile, shell, hosts, servers, bundle.namespace)
+            profile.secrets |= logins
 
     def _add_binding(
         self, profile: Profile, path: str, tool: McpTool, approvals: Mapping[tuple[str, str | None], str]
@@ -358,10 +368,17 @@ class Profiler:
         # Unless it is given another account, kagent creates one with the agent's name.
         named = pod.get("serviceAccountName")
         names = [str(named)] if named else [agent.ref.name or "", *self._default_accounts]
-        accounts = [
-            self._cluster.find_account((namespace, name), is_generated=name == agent.ref.name)
-            for name in names
-        ]
+        accounts = []
+        for name in names:
+            is_generated = name == agent.ref.name
+            # Roles are bound to a name, so an agent named like an account of the chart gets its roles.
+            is_taken = is_generated and name.endswith(("kagent-controller", KAGENT_TOOLS))
+            assumption = "kagent's chart binds roles to an account of this name" if is_taken else ""
+            accounts.append(
+                self._cluster.find_account(
+                    (namespace, name), is_generated=is_generated, assumption=assumption
+                )
+            )
         profile.add_accounts(path, accounts)
 
         images = {
@@ -439,7 +456,10 @@ def _name_secret(namespace: str | None, name: str, key: object) -> str:
 
 
 def _host(url: str, namespace: str | None) -> str:
-    return normalize_address(url, namespace or "").partition("/")[0]
+    """Return a URL's host, with its port unless that is standard. Another port can be another program."""
+    host = normalize_address(url, namespace or "").partition("/")[0]
+    port = re.match(r"(?:\w+://)?[^/?#]*:(\d+)(?:[/?#]|$)", url)
+    return f"{host}:{port[1]}" if port and port[1] not in ("80", "443") else host
 
 
 def _list_places(urls: Iterable[str], namespace: str | None) -> set[str]:
