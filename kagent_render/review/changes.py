@@ -294,13 +294,17 @@ def compare_skill_files(before: Package | None, after: Package | None) -> tuple[
 
 
 def _diff_file(path: str, old: PackageFile | None, new: PackageFile | None) -> Patch:
-    kind = ChangeKind.between(old, new)
-    texts = [_decode_text(file) for file in (old, new)]
-    digests = _describe_digests(old, new) if None in texts else ()
-    note = "; ".join((*_describe_mode_change(old, new), *digests))
-    before, after = texts
-    lines = unified_diff(before, after) if before is not None and after is not None else ()
-    return Patch(path, kind, lines, note)
+    kind, notes = ChangeKind.between(old, new), []
+    if new and new.executable != bool(old and old.executable):
+        notes.append("now executable" if new.executable else "no longer executable")
+    before, after = _decode_text(old), _decode_text(new)
+    if before is not None and after is not None:
+        return Patch(path, kind, unified_diff(before, after), "; ".join(notes))
+    for side, file in (("before", old), ("after", new)):
+        if file is not None:
+            digest = hashlib.sha256(file.data).hexdigest()[:12]
+            notes.append(f"{side}: {format_size(len(file.data))}, sha256:{digest}")
+    return Patch(path, kind, note="; ".join(notes))
 
 
 def _decode_text(file: PackageFile | None) -> str | None:
@@ -313,17 +317,3 @@ def _decode_text(file: PackageFile | None) -> str | None:
         return reveal(file.data.decode())
     except UnicodeDecodeError:
         return None
-
-
-def _describe_mode_change(old: PackageFile | None, new: PackageFile | None) -> Iterator[str]:
-    if new is not None and new.executable and (old is None or not old.executable):
-        yield "now executable"
-    if old is not None and old.executable and new is not None and not new.executable:
-        yield "no longer executable"
-
-
-def _describe_digests(old: PackageFile | None, new: PackageFile | None) -> Iterator[str]:
-    for side, file in (("before", old), ("after", new)):
-        if file is not None:
-            digest = hashlib.sha256(file.data).hexdigest()[:12]
-            yield f"{side}: {format_size(len(file.data))}, sha256:{digest}"

@@ -76,14 +76,7 @@ class Dependencies:
 
     def compare_agent(self, before: AgentVersion, after: AgentVersion) -> list[Change]:
         """Return the changes to what an agent uses in the head. What it no longer uses cannot matter."""
-        # A ConfigMap that only supplies prompts is compared as text, not as settings.
-        prompts, settings = set[str](), set[str]()
-        for document in after.used:
-            for reference in list_references(document):
-                if reference.kind == "ConfigMap":
-                    names = prompts if reference.is_prompt else settings
-                    names.add(reference.name)
-        only_text = prompts - settings
+        only_text = _list_prompt_sources(after)
         old, new = (self._collect(side, after, only_text) for side in (self._base, self._head))
         changes = list(self._compare(old, new, only_text))
         changes += self._compare_origins(
@@ -253,6 +246,17 @@ class Dependencies:
         return {source.chain[0].label for source in self._base.inventory.sources if source.definition}
 
 
+def _list_prompt_sources(agent: AgentVersion) -> set[str]:
+    """Name the ConfigMaps that only supply an agent's prompts. They are compared as text, not as settings."""
+    prompts, settings = set[str](), set[str]()
+    for document in agent.used:
+        for reference in list_references(document):
+            if reference.kind == "ConfigMap":
+                names = prompts if reference.is_prompt else settings
+                names.add(reference.name)
+    return prompts - settings
+
+
 def _list_origins(side: Side, sources: Iterable[Source]) -> list[_Copy]:
     """Return the settings of the deployers above some sources, and the repositories that those read."""
     origins = []
@@ -309,9 +313,14 @@ def without_dependency_facts(before: AgentVersion, after: AgentVersion) -> Subje
 
 def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
     """Compare an agent that does not compile, field by field. kagent may well run it."""
-    old = {_title(document): _read_content(document) for document in before.used}
+    prompts = {f"ConfigMap {name}" for name in _list_prompt_sources(after)}
+
+    def content(document: Document) -> dict[str, Any]:
+        return _read_content(document, is_prompt=_title(document) in prompts)
+
+    old = {_title(document): content(document) for document in before.used}
     for document in after.used:
-        if change := describe_edit(document, old.get(_title(document)), _read_content(document)):
+        if change := describe_edit(document, old.get(_title(document)), content(document)):
             yield replace(change, topic=topics.OTHER, is_risky=change.widens)
 
 
@@ -401,10 +410,9 @@ def _without_bookkeeping(value: dict[str, Any]) -> dict[str, Any]:
         if key in ("labels", "annotations") and isinstance(part, dict):
             kept = {name: text for name, text in part.items() if not _BOOKKEEPING.fullmatch(name)}
             result |= {key: kept} if kept else {}
+        elif key in ("spec", "template", "metadata") and isinstance(part, dict):
+            # Charts repeat them in the Pod template. Anywhere else, `labels` may be a selector or a setting.
+            result[key] = _without_bookkeeping(part)
         elif part is not None:
-            result[key] = (
-                _without_bookkeeping(part)
-                if key in ("spec", "template", "metadata") and isinstance(part, dict)
-                else part
-            )
+            result[key] = part
     return result

@@ -16,6 +16,7 @@ import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.review.hidden import adds_hidden_text
 from kagent_render.review.textdiff import config_diff
 from kagent_render.review.topics import Effect, image_repository
@@ -90,6 +91,7 @@ _POD: Final = (
 )
 _CONTAINER: Final = rf"{_POD}(\.(containers|initContainers)\[\])?"
 _SECURITY: Final = rf"{_CONTAINER}\.(securityContext|podSecurityContext)"
+_PROVIDERS: Final = "|".join(provider.block for provider in PROVIDERS.values())
 _AGENT: Final = r"spec(\.declarative|\.template\.inline)?"
 
 RULES: Final[Mapping[str, Rule]] = {
@@ -105,6 +107,8 @@ RULES: Final[Mapping[str, Rule]] = {
     r"spec\.template\.spec\.serviceAccount(Name)?": _harmless,
     # Text for a model gives no access, unless a reviewer cannot see it.
     rf"{_AGENT}\.(description|systemMessage|systemPrompt)|spec\.model|prompt\..*": _text,
+    # Sampling changes a model's answers, but not what they can reach.
+    rf"spec\.({_PROVIDERS})\.(temperature|topP|topK|reasoningEffort)": _harmless,
     # Hardening, as in https://kubernetes.io/docs/concepts/security/pod-security-standards/. The opposite
     # changes match no rule, so they widen.
     rf"{_SECURITY}\.(runAsNonRoot|readOnlyRootFilesystem)": _narrows_if(lambda _, new: new is True),

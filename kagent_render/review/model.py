@@ -250,12 +250,12 @@ def _unexplained_changes(
 
 
 def _change_kind(
-    before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: Iterable[Change]
+    before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: Sequence[Change]
 ) -> ChangeKind | None:
     in_base, in_head = _is_declared(before), _is_declared(after)
     if in_base != in_head:
         return ChangeKind.ADDED if in_head else ChangeKind.REMOVED
-    return ChangeKind.CHANGED if tuple(changes) else None
+    return ChangeKind.CHANGED if changes else None
 
 
 def _is_declared(side: SubjectSnapshot | None) -> bool:

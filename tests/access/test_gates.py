@@ -295,3 +295,24 @@ def test_prompt_moves_to_a_config_map(repo: Repository) -> None:
     write_shop(repo.path, {"root": {"systemPrompt": None, "systemPromptFrom": {"name": "text", "key": "a"}}})
     repo.write(files(text=manifest("ConfigMap", "shop/text", data={"a": "Sell."})))
     assert [changed["effect"] for changed in repo.run("diff").json["agents"]] == ["neutral"]
+
+
+def test_token_for_another_audience_is_risky(repo: Repository) -> None:
+    authentication = {"header": "x-key", "actorJwt": {"audiences": ["parcels"]}}
+    destinations = [{"origin": "https://api.example.com", "authentication": authentication}]
+    write_shop(repo.path, {"policy": {"destinations": destinations}})
+    repo.commit()
+    repo.write({"policy.yaml": (repo.path / "policy.yaml").read_text().replace("parcels", "admin")})
+    assert repo.run("diff").json["verdict"] == "1 agent gains a risky ability"
+
+
+def test_prompt_and_sampling_pass_without_the_skill(repo: Repository) -> None:
+    skill = {"name": "sort", "source": {"git": {"url": "https://git.invalid/a.git", "commit": "a" * 40}}}
+    template = {"systemPrompt": None, "systemPromptFrom": {"name": "text", "key": "a"}, "skills": [skill]}
+    for prompt, temperature in (("Sell.", "0.1"), ("Buy.", "0.9")):
+        write_shop(repo.path, {"root": template, "model": {"openAI": {"temperature": temperature}}})
+        repo.write(
+            {"kagent-render.yaml": None, **files(text=manifest("ConfigMap", "shop/text", data={"a": prompt}))}
+        )
+        repo.commit()
+    assert [changed["effect"] for changed in repo.run("diff", "HEAD~").json["agents"]] == ["neutral"]

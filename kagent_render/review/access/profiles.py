@@ -512,11 +512,11 @@ def _list_sandbox_secrets(boundary: CompiledBoundary) -> Iterator[tuple[str, str
             yield _CONVERSATIONS, _host(provider.endpoint, namespace)
     for binding in boundary.bindings:
         secret = binding.secret
-        name = (
-            _name_secret(namespace, secret.name, secret.key)
-            if isinstance(secret, SecretKeyRef)
-            else "its token"
-        )
+        if isinstance(secret, SecretKeyRef):
+            name = _name_secret(namespace, secret.name, secret.key)
+        else:
+            # The host can replay the token to each of its audiences.
+            name = f"its token for {', '.join(sorted(secret.audiences))}"
         sent.add(name)
         yield name, _host(binding.hostname, namespace)
     for variable in boundary.env:
