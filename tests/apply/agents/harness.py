@@ -44,7 +44,11 @@ def template(name: str, *tools: dict[str, Any], skill: bool = False) -> dict[str
 
 
 def _template_spec(name: str, tools: Sequence[dict[str, Any]], skill: bool) -> dict[str, Any]:
-    spec = {"modelConfig": {"name": "model"}, "systemPrompt": f"You are the {name}.", "tools": list(tools)}
+    spec: dict[str, Any] = {
+        "modelConfig": {"name": "model"},
+        "systemPrompt": f"You are the {name}.",
+        "tools": list(tools),
+    }
     if skill:
         spec["plugins"] = _example("incident-coordinator")["spec"]["plugins"]
         spec["plugins"][0]["source"]["bucket"]["s3"]["endpoint"] = _S3_ENDPOINT
