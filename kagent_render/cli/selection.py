@@ -123,11 +123,18 @@ def _open(options: CliOptions) -> list[Selection]:
     roots = view.infer_roots()
     if not compiled and not roots:
         # An empty project lets the caller say what could not be read. Otherwise report the missing project.
-        roots = [view.open_empty_root()] if view.gaps else open_roots(options)
+        roots = [view.open_empty_root()] if view.gaps else [_report_no_agents(options)]
     compiled += [(root, _compile(root, options)) for root in roots]
     return [
         Selection(root, preparation, _name_agents(root, preparation), view) for root, preparation in compiled
     ]
+
+
+def _report_no_agents(options: CliOptions) -> Root:
+    """Return the placeholder for a missing project. Its usual error suggests that one is required."""
+    (root,) = open_roots(options)
+    message = f"`{options.path}` has no kagent agents and is not in a project"
+    return replace(root, diagnostics=(replace(root.diagnostics[0], message=message),))
 
 
 def _compile(root: Root, options: CliOptions) -> Preparation:

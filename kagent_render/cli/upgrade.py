@@ -91,6 +91,8 @@ def _print_result(result: UpgradeResult, options: CliOptions) -> None:
             )
         if result.failed and not result.written:
             summary = "nothing was written"
+        elif rows and result.written and not any(row["current"] for row in rows):
+            summary = f"{plural(len(rows), 'pin')} added"
         elif rows:
             summary = f"{plural(len(rows), 'pin')} {'upgraded' if result.written else 'outdated'}"
         else:

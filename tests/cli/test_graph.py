@@ -213,3 +213,4 @@ def test_missing_config(tmp_path: Path) -> None:
     result = run("graph", cwd=tmp_path)
     assert result.status == 2
     assert "ConfigInvalid" in result.err
+    assert "no kagent agents" in result.err

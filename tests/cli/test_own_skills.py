@@ -37,6 +37,7 @@ def project(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
     _commit(tmp_path)
     added = run("add-skill", "skills/triage", cwd=tmp_path)
     assert added.status == 0, added.err
+    assert "1 pin added" in added.out + added.err
     _commit(tmp_path)
     return tmp_path
 
