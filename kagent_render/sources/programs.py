@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import json
 import os
@@ -82,7 +83,7 @@ def run_builder(
         explain: Converts the program's error output to a message that is safe to show, and its position.
 
     Raises:
-        BuildError: The program is missing, fails or takes too long.
+        BuildError: The program is missing, fails, takes too long or prints too much.
     """
     command = _find_command(program, position)
     try:
@@ -95,6 +96,9 @@ def run_builder(
                 with target.open("xb") as file:
                     file.write(content)
             status, errors = _run([*command, *arguments], directory, output)
+            # Helm ignores write errors, so padding could push an agent out of a "successful" build.
+            if os.fstat(output.fileno()).st_size >= _MAX_OUTPUT_BYTES:
+                raise OSError(errno.EFBIG, "its output is too large")
             if status == 0:
                 output.seek(0)
                 return split_stream(output.read().decode(errors="replace"))

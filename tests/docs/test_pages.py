@@ -51,8 +51,14 @@ def test_source_files_cited_in_the_docs_exist() -> None:
     assert {name for name in cited if not (REPOSITORY / name).exists()} == set()
 
 
-def test_tests_cited_for_requirements_exist() -> None:
-    cited = re.findall(r"`([^`\s]+)::([^`]+)`", read_page("docs/design/requirements.md"))
+def test_security_claims_match_their_footnotes() -> None:
+    page = read_page("SECURITY.md")
+    assert re.findall(r"\[\^(\w+)\](?!:)", page) == re.findall(r"\[\^(\w+)\]: `tests/", page)
+
+
+@pytest.mark.parametrize("page", ["docs/design/requirements.md", "SECURITY.md"])
+def test_cited_tests_exist(page: str) -> None:
+    cited = re.findall(r"`([^`\s]+)::([^`]+)`", read_page(page))
     assert cited
     assert [name for path, name in cited if f"def {name}(" not in (REPOSITORY / path).read_text()] == []
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from typing import Any
 
 import pytest
@@ -124,3 +125,22 @@ def test_endless_template_is_stopped(repo: Repository, monkeypatch: pytest.Monke
     monkeypatch.setattr(programs, "TIMEOUT_SECONDS", 0.3)
     repo.write(template("{{ range until 9999 }}" * 3 + "{{ end }}" * 3))
     assert repo.findings() == [("BuildFailed", "kagent-render.yaml")]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the limits")
+@pytest.mark.parametrize(
+    ("limit", "size", "text"),
+    [
+        ("_MAX_OUTPUT_BYTES", 100_000, '{{ repeat 200000 "a" }}'),
+        ("_MAX_MEMORY_BYTES", 200_000_000, '{{ repeat 210000000 "a" | len }}'),
+    ],
+    ids=["output", "memory"],
+)
+def test_greedy_template_is_stopped(
+    repo: Repository, monkeypatch: pytest.MonkeyPatch, limit: str, size: int, text: str
+) -> None:
+    repo.write({TEMPLATE: f"{AGENTS}# {text}\n"})
+    with monkeypatch.context() as patch:
+        patch.setattr(programs, limit, size)
+        assert repo.findings() == [("BuildFailed", "kagent-render.yaml")]
+    assert repo.findings() == []

@@ -265,3 +265,12 @@ def test_secrets_of_a_chart_that_cannot_be_built_are_reviewed(bare: Repository) 
 
     release = with_flux("https://charts.invalid", "1.0.0", {"apiKeySecretRef": "claude"})
     assert bare.review(release | secrets("old"), secrets("new")) == ["Secret claude", "Secret kagent-openai"]
+
+
+def test_offline_review_contacts_no_chart_repository(bare: Repository) -> None:
+    bare.write({"README.md": ""})
+    with serving(lambda request: request.reply(status=404)) as remote:
+        assert gate(bare, with_flux(remote.url, "1.0.0", {}), "--offline").status == 1
+        assert not remote.requests
+        gate(bare, with_flux(remote.url, "2.0.0", {}))
+        assert remote.requests

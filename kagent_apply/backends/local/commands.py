@@ -178,7 +178,7 @@ def build_environment(
         1. The ActorTemplate's variables that are known to be safe, or that `command` allows.
         2. The variables configured for `command`.
         3. PATH and LANG from `inherited`, the server's environment.
-        4. The variables for the actor's directories and readiness port, such as HOME.
+        4. The variables for the actor's directories and ports, such as HOME.
     """
     unsafe = find_unsafe_variables(container, command)
     variables = {
@@ -191,6 +191,8 @@ def build_environment(
     return {
         **variables,
         "HOME": str(workspace.data),
+        # Without this variable, which an edited ActorTemplate may omit, the runtime listens on every address.
+        "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{workspace.ports.agent}",
         "KAGENT_DATA_DIR": str(workspace.data),
         "KAGENT_EXIT_ON_SIGTERM": "1",
         "TMPDIR": str(workspace.scratch),
@@ -225,7 +227,7 @@ def _localize(name: str, value: str, ports: Ports) -> str:
     """Return the value of an ActorTemplate's variable, with the image's port replaced by the local one."""
     if name == _CARD_VARIABLE:
         return _rewrite_card(value, ports)
-    return {"PORT": str(ports.agent), "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}"}.get(name, value)
+    return str(ports.agent) if name == "PORT" else value
 
 
 def _rewrite_card(text: str, ports: Ports) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,7 +16,7 @@ from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_m
 from tests.apply.agents.harness import API_KEY, agent, commit_agents, open_chat
 from tests.apply.revisions.harness import NAMESPACE
 from tests.cli.team import edit
-from tests.running import run
+from tests.running import run, tree
 from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
@@ -122,3 +123,37 @@ def test_reload_gives_new_actors_the_rotated_secret(tmp_path: Path) -> None:
             secrets.write_text("[")
             server.reload()
             assert key_of_a_new_actor() == "Bearer rotated-key"
+
+
+def _list_listening_hosts(state: Path) -> set[str]:
+    """Return the addresses on which the actors of a server listen, in the hexadecimal form of proc_net(5)."""
+    sockets = set()
+    for process in Path("/proc").iterdir():
+        with suppress(OSError):  # It is not a process, or it has exited.
+            if (process / "cwd").readlink().is_relative_to(state):
+                for descriptor in (process / "fd").iterdir():
+                    with suppress(OSError):
+                        sockets.add(str(descriptor.readlink()))
+    hosts = set()
+    for table in Path("/proc/net").glob("tcp*"):
+        for row in map(str.split, table.read_text().splitlines()):
+            if row[3] == "0A" and f"socket:[{row[9]}]" in sockets:
+                hosts.add(row[1].partition(":")[0])
+    return hosts
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's /proc")
+def test_local_actor_listens_on_loopback_and_its_key_is_not_stored(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("DEBUG", "kagent_apply")
+    with scripted_model(lambda _: "Noted.") as model:
+        commit_agents(tmp_path, model.url, template("solo"))
+        with serve(_settings(tmp_path / "repo")) as server, open_chat(server.address, "solo") as chat:
+            chat.ask("Hello.")
+            hosts = _list_listening_hosts(tmp_path / "state")
+    assert {host[-8:] for host in hosts} == {"0100007F"}
+    assert model.requests[-1].headers["authorization"] == f"Bearer {API_KEY}"
+    stored = b"".join(tree(tmp_path / "state").values()) + str(list(map(vars, caplog.records))).encode()
+    assert b"Noted." in stored
+    assert API_KEY.encode() not in stored

@@ -6,6 +6,8 @@ import io
 import threading
 import zipfile
 from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
@@ -17,12 +19,17 @@ from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.skills import SkillOptions
 from kagent_apply.revisions.status import NotServed
+from kagent_apply.revisions.tenants import Downloads, SkillWithheldError, check_sources
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.artifacts.s3 import S3Fetcher
+from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.source_identity import source_identity
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.e2e.client import until
-from tests.apply.revisions.harness import Substrate, Upstream, agent, edition
+from tests.apply.revisions.harness import Substrate, Upstream, agent, edition, read
+from tests.inputs.repository import Repository
+from tests.running import tree
 
 
 @pytest.fixture(autouse=True)
@@ -115,3 +122,45 @@ def test_namespace_uses_only_its_own_sources(tmp_path: Path, rule: str, is_allow
     Upstream.make(tmp_path / "repo").commit(edition(1))
     index = _open_index(tmp_path, sources=(rule,))
     assert [bool(pair.serving) for pair in index.pairs()] == [is_allowed, True, True]
+
+
+@pytest.mark.parametrize("key", ["red/../blue", "red/%2e%2e/blue", "redder"])
+def test_source_cannot_leave_its_allowed_prefix(key: str) -> None:
+    lock = read("coordinator", edition(1))
+
+    def check(directory: str) -> None:
+        source = source_identity(ArtifactSource(S3Source("skills", f"{directory}/a.zip", "v1")))
+        artifact = replace(lock.artifacts[0], source=source)
+        check_sources(replace(lock, artifacts=(artifact,)), ["*=s3://skills/red"])
+
+    check("red")
+    with pytest.raises(SkillWithheldError):
+        check(key)
+
+
+def test_digest_does_not_unlock_the_copy_of_another_namespace(tmp_path: Path, download: Mock) -> None:
+    other = Repository(tmp_path / "other")
+    for path, data in edition(1).items():
+        if not path.startswith("rendered/"):
+            other.write({path: data.decode().replace("agent-team", "other-team")})
+    other.render()
+    files = {f"first/{path}": data for path, data in edition(1).items()}
+    files |= {f"other/{path}": data for path, data in tree(other.path).items() if ".kagent/" not in path}
+    Upstream.make(tmp_path / "repo").commit(files)
+    download.return_value = Package({})
+    index = _open_index(tmp_path)
+    _assert_has_skill(index)
+    assert [bool(pair.serving) for pair in index.pairs()] == [True, True, True, False, True, True]
+
+
+def test_stalled_downloads_of_one_namespace_leave_room_for_another() -> None:
+    downloads, release, started = Downloads(max_wait=0), threading.Event(), threading.Event()
+    try:
+        for key in range(100):
+            with pytest.raises(SkillWithheldError):
+                downloads.run("red", key, Mock(side_effect=release.wait))
+        with suppress(SkillWithheldError):
+            downloads.run("blue", 0, Mock(side_effect=started.set))
+        assert started.wait(30)
+    finally:
+        release.set()

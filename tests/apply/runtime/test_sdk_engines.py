@@ -384,3 +384,23 @@ def test_capability_record_names_the_bundled_cli(engine: str, tmp_path: Path) ->
     output = subprocess.check_output([programs[engine], "--version"], env={"HOME": str(tmp_path)}, text=True)
     [record] = (each for each in load_catalog() if each.name == f"kagent-runtime-{engine}")
     assert ".".join(record.runtime_version.split(".")[-3:]) in output.split()
+
+
+def test_cli_gets_no_mcp_credential_and_no_data_directory(project: Project, tmp_path: Path) -> None:
+    seen = []
+
+    def inspect_cli(_request: ModelRequest) -> Reply:
+        for pid in cli_processes():
+            process = Path(f"/proc/{pid}")
+            seen.extend([(process / "environ").read_text(), (process / "cmdline").read_text()])
+            seen.append(str((process / "cwd").readlink()))
+        return "Hi"
+
+    assert not cli_processes()
+    token = SECRETS["mcp", "token"]
+    assert token in project.env.values()
+    with project.run(tmp_path, inspect_cli) as actor:
+        actor.reply()
+    assert KEY in str(seen)
+    assert token.removeprefix("Bearer ") not in str(seen)
+    assert str(tmp_path) not in str(seen)

@@ -239,3 +239,20 @@ def test_surrogate_pair_split_across_chunks(tmp_path: Path) -> None:
     expected = "whole \N{GRINNING FACE}, half \N{REPLACEMENT CHARACTER}."
     assert replies == [expected, expected]
     assert model.requests[-1].texts("assistant") == [expected]
+
+
+@pytest.mark.process
+def test_log_of_a_library_has_no_credential() -> None:
+    program = f"""
+import logging
+from kagent_runtime import process
+
+async def log_instead_of_serving(actor):
+    logging.getLogger("library").error("sent %s", "{KEY}", exc_info=ValueError("{KEY}"))
+
+process._serve = log_instead_of_serving
+process.run("echo")
+"""
+    command, env = [sys.executable, "-c", program], {"OPENAI_API_KEY": KEY}
+    done = subprocess.run(command, env=env, cwd=REPOSITORY, capture_output=True, text=True)
+    assert done.stderr.endswith("ERROR sent [redacted]: ValueError('[redacted]')\n")

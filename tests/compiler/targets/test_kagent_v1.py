@@ -152,6 +152,12 @@ def test_variable_in_mcp_connection_is_rejected(tmp_path: Path, layer: Overrides
     }
 
 
+def test_placeholder_in_a_prompt_is_rejected(tmp_path: Path) -> None:
+    project = write_shop(tmp_path, {"root": {"systemPrompt": "__KAGENT_ENV[KEY]__"}})
+    (error,) = run("render", "-o", "json", cwd=project).errors
+    assert (error["reason"], error["field"]) == ("CapabilityUnsupported", "spec.systemPrompt")
+
+
 ACCEPTED: dict[str, list[Overrides]] = {
     "prompt longer than a variable": [{"root": {"systemPrompt": "a" * 200_000}}],
     "32 variables with the controller's": [env(*(f"V{index}" for index in range(22)))],

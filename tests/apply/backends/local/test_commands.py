@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -191,3 +192,8 @@ def test_expands_variable_references(argument: str, expanded: str) -> None:
 def test_command_env_overrides_template() -> None:
     got = build_environment(_container(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
     assert got["A"] == "mine"
+
+
+def test_template_without_an_address_still_gets_loopback() -> None:
+    container = replace(read_container(_manifest("substrate-v1")), environment={"PORT": "80"})
+    assert build_environment(container, _RUN, _WORKSPACE, {})["KAGENT_A2A_GRPC_ADDRESS"] == "127.0.0.1:4001"

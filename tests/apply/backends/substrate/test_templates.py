@@ -390,8 +390,11 @@ def test_failed_golden_snapshots_are_retried_with_growing_delays(v1: DriverHarne
     assert v1.clock.time > 10 + 20 + 40 + 80
 
 
-def test_defaults_of_a_newer_substrate_are_accepted(v1: DriverHarness) -> None:
+def test_defaults_of_a_newer_substrate_are_accepted(
+    v1: DriverHarness, caplog: pytest.LogCaptureFixture
+) -> None:
     v1.driver.prepare(revision(), 1)
     v1.control.templates[KEY].snapshot_config.MergeFromString(number(5, 1))
     v1.control.templates[KEY].MergeFromString(inner(99, text(1, "x")))
     assert v1.driver.prepare(revision(), 1)
+    assert "field 99" in [getattr(record, "field", None) for record in caplog.records]
