@@ -80,7 +80,7 @@ def _download_from_index(chart: RemoteChart) -> bytes:
     digest = str(get_field(entry, "digest") or "").removeprefix("sha256:")
     if digest and digest != hashlib.sha256(archive).hexdigest():
         raise fetch_error(
-            "the archive does not have the digest in the index", "tell the repository's operator"
+            "the archive does not have the digest in the index", "report this to the repository's operator"
         )
     return archive
 

@@ -79,17 +79,6 @@ class ArtifactCache(Protocol):
         ...
 
 
-class NoCache:
-    """An `ArtifactCache` that stores nothing."""
-
-    def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:  # noqa: ARG002
-        """Report a cache miss."""
-        return None
-
-    def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Do nothing, because caching is disabled."""
-
-
 @dataclass(frozen=True, slots=True)
 class FetchOptions:
     """Where and how to look for artifacts.
@@ -107,7 +96,7 @@ class FetchOptions:
 
     store: ArtifactStore
     fetchers: Mapping[type[Origin], Fetcher]
-    cache: ArtifactCache = field(default_factory=NoCache)
+    cache: ArtifactCache | None = None
     online: bool = True
     jobs: int = 8
     context: FetchContext = field(default_factory=FetchContext)
@@ -142,7 +131,7 @@ def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None
         if (local := options.read_local(source)) is not None:
             return dataclasses.replace(local, location="the local Git repository")
         settings = options.fetchers[type(source.origin)].settings(source.origin)
-        cached = options.cache.get(source, settings)
+        cached = options.cache.get(source, settings) if options.cache else None
         return dataclasses.replace(cached, location="the artifact cache") if cached is not None else None
     except ArtifactError as error:
         return error
@@ -171,7 +160,7 @@ def _download_origin(
         outcomes = _fetch_paths(options.fetchers[type(origin)], origin, sources, context)
         settings = options.fetchers[type(origin)].settings(origin)
         for source, outcome in outcomes.items():
-            if not isinstance(outcome, ArtifactError):
+            if options.cache and not isinstance(outcome, ArtifactError):
                 options.cache.put(source, settings, outcome)
         return outcomes
     finally:

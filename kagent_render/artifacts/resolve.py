@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
+from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.common.net import FetchContext
@@ -24,8 +24,8 @@ class PinResolver:
     """
 
     def __init__(self, config: RenderConfig) -> None:
-        self._oci = OciFetcher(OciSettings(config.oci.platform, config.oci.mirrors, config.oci.insecure))
-        self._s3 = S3Fetcher(S3Settings(config.s3.endpoint, config.s3.region))
+        self._oci = OciFetcher(config.oci)
+        self._s3 = S3Fetcher(config.s3)
 
     def image_digest(self, reference: str) -> str:
         """Return the `sha256:...` digest of an image, such as `registry.example.com/runtime:1.2`."""

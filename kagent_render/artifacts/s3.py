@@ -10,7 +10,7 @@ import re
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from typing import Any, Final
@@ -26,6 +26,7 @@ from kagent_render.common.net import (
     run_with_timeout,
 )
 from kagent_render.common.trust import is_trusted, parse_origin, trust_hint
+from kagent_render.manifests.config import S3Config
 from kagent_render.manifests.hub import Origin, S3Source
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.manifests.packages.package import Package
@@ -45,21 +46,13 @@ _CREDENTIALS_HINT: Final = "check that your AWS credentials allow `s3:GetObjectV
 _SETTINGS_HINT: Final = "check `endpoint`, the network, and your AWS credentials and configuration"
 
 
-@dataclass(frozen=True, slots=True)
-class S3Settings:
-    """Defaults for sources that do not specify an endpoint or region."""
-
-    endpoint: str | None = None
-    region: str | None = None
-
-
 class S3Fetcher:
     """A `Fetcher` for S3 objects. It reuses one client per endpoint and region."""
 
     reads_paths = False
 
-    def __init__(self, settings: S3Settings | None = None) -> None:
-        self._settings = settings or S3Settings()
+    def __init__(self, settings: S3Config | None = None) -> None:
+        self._settings = settings or S3Config()
         self._user_settings = read_aws_settings(os.environ)
         self._clients: dict[tuple[str | None, str | None, Timeouts], Any] = {}
         self._lock = threading.Lock()
@@ -153,7 +146,7 @@ class S3Fetcher:
         return origin.region or self._settings.region or self._user_settings.region
 
 
-def read_aws_settings(environment: Mapping[str, str]) -> S3Settings:
+def read_aws_settings(environment: Mapping[str, str]) -> S3Config:
     """Return the endpoint and region that boto3 would take from the environment and the AWS profile.
 
     Every artifact cache lookup for S3 needs both values, so they are read without the slow step of creating a
@@ -170,7 +163,7 @@ def read_aws_settings(environment: Mapping[str, str]) -> S3Settings:
         or service.get("endpoint_url")
         or profile.get("endpoint_url")
     )
-    return S3Settings(
+    return S3Config(
         str(endpoint) if endpoint and str(ignore).lower() != "true" else None, str(region) if region else None
     )
 

@@ -10,7 +10,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from kagent_render.artifacts.cache import DiskCache
-from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, NoCache, resolve_sources
+from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.common.diagnostics.reasons import Reason
@@ -116,7 +116,7 @@ def build_fetch_context(
     root: Root, config: RenderConfig, options: RunOptions, store: VendoredStore, progress: Progress
 ) -> FetchOptions:
     """Decide from `options` where artifacts may come from: the vendored store, cache or network."""
-    cache: ArtifactCache = NoCache()
+    cache = None
     if options.use_cache and not options.downloads_everything and (directory := ensure_cache_directory()):
         disk = DiskCache(directory / ARTIFACT_CACHE_DIRECTORY)
         cache = LockCheckedCache(disk, partial(_read_root_selections, root, config))
@@ -136,7 +136,7 @@ def download_locked(config: RenderConfig, lock: Lock, sources: Sequence[Artifact
     locked = defaultdict(list)
     for artifact in lock.artifacts:
         locked[identity_key(dict(artifact.source))].append(to_selection(artifact))
-    cache: ArtifactCache = NoCache()
+    cache = None
     if directory := ensure_cache_directory():
         cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), lambda: locked)
     store = VendoredStore(MemoryFiles({}), {})
@@ -171,9 +171,9 @@ class LazyFetchers(dict[type["Origin"], "Fetcher"]):
 
 
 def _oci_fetcher(config: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+    from kagent_render.artifacts.oci.fetcher import OciFetcher
 
-    return OciFetcher(OciSettings(config.oci.platform, config.oci.mirrors, config.oci.insecure))
+    return OciFetcher(config.oci)
 
 
 def _git_fetcher(_: RenderConfig) -> Fetcher:
@@ -183,9 +183,9 @@ def _git_fetcher(_: RenderConfig) -> Fetcher:
 
 
 def _s3_fetcher(config: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+    from kagent_render.artifacts.s3 import S3Fetcher
 
-    return S3Fetcher(S3Settings(config.s3.endpoint, config.s3.region))
+    return S3Fetcher(config.s3)
 
 
 _FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source: _s3_fetcher}

@@ -15,7 +15,7 @@ import pytest
 import trustme
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, read_aws_settings
+from kagent_render.artifacts.s3 import S3Fetcher, read_aws_settings
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.manifests.config import RenderConfig, S3Config
@@ -256,7 +256,7 @@ def test_error_names_effective_endpoint(named: bool) -> None:
         endpoint = f"http://127.0.0.1:{holder.getsockname()[1]}"
         origin = S3Source("bucket", "a.zip", "v1", endpoint if named else None)
         with pytest.raises(ArtifactError) as failure:
-            S3Fetcher(S3Settings(endpoint)).fetch(origin, [""], FetchContext(timeouts=QUICK))
+            S3Fetcher(S3Config(endpoint)).fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
     assert f"at `{endpoint}` could not be fetched" in failure.value.message
 
@@ -323,36 +323,36 @@ def test_rejects_unknown_extension_before_request(server: ScriptedServer) -> Non
     assert server.requests == []
 
 
-ENDPOINTS: dict[str, tuple[S3Source, S3Settings, dict[str, str], str, str]] = {
+ENDPOINTS: dict[str, tuple[S3Source, S3Config, dict[str, str], str, str]] = {
     "endpoint-of-the-environment": (
-        S3Source("b", "a.zip", "v"), S3Settings(), {"AWS_ENDPOINT_URL_S3": "https://env.example.com"},
+        S3Source("b", "a.zip", "v"), S3Config(), {"AWS_ENDPOINT_URL_S3": "https://env.example.com"},
         "https://env.example.com", "us-east-1",
     ),
     "endpoint-of-the-manifest-before-that-of-the-environment": (
-        S3Source("b", "a.zip", "v", "https://own.example.com"), S3Settings(),
+        S3Source("b", "a.zip", "v", "https://own.example.com"), S3Config(),
         {"AWS_ENDPOINT_URL_S3": "https://env.example.com"}, "https://own.example.com", "us-east-1",
     ),
     "aws-by-default": (
-        S3Source("b", "a.zip", "v"), S3Settings(), {}, "https://s3.us-east-1.amazonaws.com", "us-east-1"
+        S3Source("b", "a.zip", "v"), S3Config(), {}, "https://s3.us-east-1.amazonaws.com", "us-east-1"
     ),
     "region-of-the-environment": (
-        S3Source("b", "a.zip", "v"), S3Settings(), {"AWS_DEFAULT_REGION": "eu-north-1"},
+        S3Source("b", "a.zip", "v"), S3Config(), {"AWS_DEFAULT_REGION": "eu-north-1"},
         "https://s3.eu-north-1.amazonaws.com", "eu-north-1",
     ),
     "region-of-the-configuration": (
-        S3Source("b", "a.zip", "v"), S3Settings(region="eu-west-1"), {"AWS_DEFAULT_REGION": "eu-north-1"},
+        S3Source("b", "a.zip", "v"), S3Config(region="eu-west-1"), {"AWS_DEFAULT_REGION": "eu-north-1"},
         "https://s3.eu-west-1.amazonaws.com", "eu-west-1",
     ),
     "region-of-the-manifest": (
-        S3Source("b", "a.zip", "v", region="eu-central-1"), S3Settings(region="eu-west-1"), {},
+        S3Source("b", "a.zip", "v", region="eu-central-1"), S3Config(region="eu-west-1"), {},
         "https://s3.eu-central-1.amazonaws.com", "eu-central-1",
     ),
     "endpoint-of-the-configuration": (
-        S3Source("b", "a.zip", "v"), S3Settings("https://s3.example.com"), {},
+        S3Source("b", "a.zip", "v"), S3Config("https://s3.example.com"), {},
         "https://s3.example.com", "us-east-1",
     ),
     "endpoint-of-the-manifest": (
-        S3Source("b", "a.zip", "v", "https://own.example.com"), S3Settings("https://s3.example.com"), {},
+        S3Source("b", "a.zip", "v", "https://own.example.com"), S3Config("https://s3.example.com"), {},
         "https://own.example.com", "us-east-1",
     ),
 }  # fmt: skip
@@ -364,7 +364,7 @@ ENDPOINTS: dict[str, tuple[S3Source, S3Settings, dict[str, str], str, str]] = {
 def test_endpoint_and_region_precedence(
     aws: pytest.MonkeyPatch,
     origin: S3Source,
-    settings: S3Settings,
+    settings: S3Config,
     environment: dict[str, str],
     endpoint: str,
     region: str,
@@ -422,7 +422,7 @@ def test_endpoint_variables_match_boto3(
 
 def test_endpoint_and_region_are_part_of_cache_key() -> None:
     bare, full = S3Source("b", "a.zip", "v"), S3Source("b", "a.zip", "v", "https://own", "own-1")
-    settings = S3Settings("https://s3.example.com", "eu-west-1")
+    settings = S3Config("https://s3.example.com", "eu-west-1")
     assert S3Fetcher().settings(bare) == {}
     assert S3Fetcher(settings).settings(bare) == {"endpoint": "https://s3.example.com", "region": "eu-west-1"}
     assert S3Fetcher(settings).settings(full) == {"endpoint": "https://own", "region": "own-1"}

@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.net import FetchContext
+from kagent_render.manifests.config import S3Config
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package
@@ -22,11 +23,11 @@ from tests.artifacts.conftest import S3Server
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("credentials")]
 
 
-def fetch(origin: S3Source, settings: S3Settings | None = None) -> Package:
+def fetch(origin: S3Source, settings: S3Config | None = None) -> Package:
     return S3Fetcher(settings).fetch(origin, [""], FetchContext())
 
 
-def failure_of(origin: S3Source, settings: S3Settings | None = None) -> ArtifactError:
+def failure_of(origin: S3Source, settings: S3Config | None = None) -> ArtifactError:
     with pytest.raises(ArtifactError) as failure:
         fetch(origin, settings)
     assert "\n" not in failure.value.message
@@ -60,9 +61,9 @@ def test_fetches_tar_archive(s3_server: S3Server) -> None:
 
 
 def test_configured_endpoint_is_the_default(s3_server: S3Server, stored: S3Source) -> None:
-    settings = S3Settings(endpoint=s3_server.endpoint, region="us-east-1")
+    settings = S3Config(endpoint=s3_server.endpoint, region="us-east-1")
     assert fetch(replace(stored, endpoint=None), settings).files
-    assert fetch(stored, S3Settings(endpoint="http://127.0.0.1:9")).files
+    assert fetch(stored, S3Config(endpoint="http://127.0.0.1:9")).files
 
 
 @pytest.mark.parametrize(

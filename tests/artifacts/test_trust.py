@@ -12,10 +12,11 @@ import pytest
 
 from kagent_render.artifacts.fetch import Fetcher
 from kagent_render.artifacts.git import GitFetcher
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
+from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.net import FetchContext
 from kagent_render.common.trust import TRUST_VARIABLE
+from kagent_render.manifests.config import OciConfig, S3Config
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from tests.servers import ScriptedServer, serving
@@ -49,10 +50,10 @@ def fetch(kind: str, host: str, *insecure: str) -> ArtifactError:
     url = f"http://{host}"
     sources: dict[str, tuple[Fetcher, Origin]] = {
         "s3": (S3Fetcher(), S3Source("bucket", "a.zip", "v1", url)),
-        "s3-config": (S3Fetcher(S3Settings(url)), SKILL),
+        "s3-config": (S3Fetcher(S3Config(url)), SKILL),
         "git": (GitFetcher(), GitSource(f"{url}/r", "1" * 40)),
         "oci": (
-            OciFetcher(OciSettings(insecure=(host, *insecure))),
+            OciFetcher(OciConfig(insecure=(host, *insecure))),
             OciSource(f"{host}/r@sha256:{'1' * 64}"),
         ),
     }
@@ -149,7 +150,7 @@ def test_password_in_rewrite_rule_stays_with_its_host(
 )
 def test_trusted_s3_endpoints(env: Environment, configured: str, endpoint: str, trusted: bool) -> None:
     env.setenv("AWS_ENDPOINT_URL", configured)
-    assert S3Fetcher(S3Settings(endpoint))._is_trusted(SKILL) == trusted
+    assert S3Fetcher(S3Config(endpoint))._is_trusted(SKILL) == trusted
 
 
 @pytest.mark.parametrize("profile", ["default", "service", "ignored", "shared"])

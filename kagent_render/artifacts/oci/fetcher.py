@@ -5,13 +5,13 @@ The registry client is imported on first use, so that a cache hit does not load 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from kagent_render.artifacts.archive.layers import read_layers
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.common.net import FetchContext
+from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource, Origin
 from kagent_render.manifests.packages.errors import ArchiveError
 from kagent_render.manifests.packages.oci_errors import OciError
@@ -29,22 +29,13 @@ if TYPE_CHECKING:
     from kagent_render.artifacts.oci.registry import Registry
 
 
-@dataclass(frozen=True, slots=True)
-class OciSettings:
-    """The `artifacts.oci` section of RenderConfig."""
-
-    platform: str = "linux/amd64"
-    mirrors: Mapping[str, str] = field(default_factory=dict)
-    insecure: tuple[str, ...] = ()
-
-
 class OciFetcher:
     """Fetches OCI images and artifacts by digest. Credentials are looked up only after a 401 response."""
 
     reads_paths = False
 
-    def __init__(self, settings: OciSettings | None = None, keychain: Keychain | None = None) -> None:
-        self._settings = settings or OciSettings()
+    def __init__(self, settings: OciConfig | None = None, keychain: Keychain | None = None) -> None:
+        self._settings = settings or OciConfig()
         self._keychain = keychain or Keychain()
 
     def settings(self, origin: Origin) -> dict[str, str]:

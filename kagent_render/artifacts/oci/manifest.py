@@ -59,6 +59,11 @@ _IMAGE_TYPES: Final = (
 MANIFEST_TYPES: Final = (*_IMAGE_TYPES, *_INDEX_TYPES)
 
 
+def compute_digest(data: bytes, algorithm: str = "sha256") -> str:
+    """Return the digest of `data` as `ALGORITHM:HEX`."""
+    return f"{algorithm}:{hashlib.new(algorithm, data).hexdigest()}"
+
+
 def tar_compression(media_type: str) -> Compression | None:
     """Return the compression of a tar media type, or None for other media types."""
     found = _TAR.fullmatch(media_type)
@@ -123,7 +128,7 @@ class Descriptor:
     def verify(self, data: bytes, host: str) -> None:
         """Raise OciError unless `data`, received from `host`, has the expected digest and size."""
         algorithm = self.digest.partition(":")[0]
-        digest = f"{algorithm}:{hashlib.new(algorithm, data).hexdigest()}"
+        digest = compute_digest(data, algorithm)
         if digest != self.digest or self.size not in {None, len(data)}:
             raise self.mismatch_error(f"`{digest}` of {len(data):,} bytes", host)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
 import time
@@ -20,6 +19,7 @@ from kagent_render.artifacts.oci.manifest import (
     ImageManifest,
     Tag,
     check_layers,
+    compute_digest,
     parse_document,
     parse_platform,
     select_manifest,
@@ -44,7 +44,7 @@ MAX_DOCUMENT_BYTES: Final = 4 << 20
 """Maximum size of a manifest or config blob. Registries are expected to accept manifests of this size."""
 
 _MAX_INDEX_DEPTH: Final = 3
-_WELL_KNOWN_BLOBS: Final = {f"sha256:{hashlib.sha256(data).hexdigest()}": data for data in (b"", b"{}")}
+_WELL_KNOWN_BLOBS: Final = {compute_digest(data): data for data in (b"", b"{}")}
 _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
 
@@ -84,7 +84,7 @@ class Registry:
         download = self._fetch("manifests", target)
         _check_digest_header(download)
         parse_document(download.data)
-        return _compute_digest(download.data)
+        return compute_digest(download.data)
 
     def fetch_manifest(self, digest: str, platform: str) -> ImageManifest:
         """Return the manifest at `digest`. If that is an index, follow it to the image for `platform`."""
@@ -213,14 +213,10 @@ def _check_digest_header(download: Download) -> None:
     if claimed is None:
         return
     known = _DIGEST_HEADER.fullmatch(claimed)
-    if not known or claimed != _compute_digest(download.data, known[1]):
+    if not known or claimed != compute_digest(download.data, known[1]):
         raise OciError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
             f"`{download.host}` reported the digest `{sanitize_text(claimed)}`, "
-            f"but the content has `{_compute_digest(download.data)}`",
+            f"but the content has `{compute_digest(download.data)}`",
             "report the inconsistent response to the registry's operator",
         )
-
-
-def _compute_digest(data: bytes, algorithm: str = "sha256") -> str:
-    return f"{algorithm}:{hashlib.new(algorithm, data).hexdigest()}"

@@ -10,8 +10,9 @@ from typing import Any, Protocol
 
 from kagent_render.artifacts.fetch import Fetcher
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.common.net import FetchContext, Timeouts
+from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package
@@ -108,7 +109,7 @@ def fetch(
 ) -> Package:
     """Fetch `origin`, allowing plain HTTP for the servers in `plain`."""
     insecure = tuple(server.host for server in plain)
-    fetcher: Fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keychain or Keychain({}))
+    fetcher: Fetcher = OciFetcher(OciConfig(insecure=insecure, **settings), keychain or Keychain({}))
     return fetcher.fetch(origin, [""], context or FetchContext(timeouts=SHORT_RETRY))
 
 

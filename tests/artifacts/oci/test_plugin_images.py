@@ -12,12 +12,13 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.net import FetchContext, SizeLimits
 from kagent_render.compiler.agentplugin.model import HermesManifest, PluginImage, PullFailure
+from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.plugin_images import resolve_images
@@ -40,7 +41,7 @@ def fetch_options(
 ) -> FetchOptions:
     settings = {name: more.pop(name) for name in ("platform", "mirrors") if name in more}
     insecure = tuple(server.host for server in plain)
-    fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
+    fetcher = OciFetcher(OciConfig(insecure=insecure, **settings), keys or Keychain({}))
     store = VendoredStore(MemoryFiles({}), {})
     return FetchOptions(
         store, {OciSource: fetcher}, context=context or FetchContext(timeouts=SHORT_RETRY), **more

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext, SizeLimits
+from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import (
@@ -73,7 +74,7 @@ def test_requests_each_manifest_and_blob_once() -> None:
 
 
 def test_platform_is_part_of_cache_key() -> None:
-    fetcher = OciFetcher(OciSettings(platform="linux/arm64"))
+    fetcher = OciFetcher(OciConfig(platform="linux/arm64"))
     assert fetcher.settings(OciSource("a@sha256:b")) == {"platform": "linux/arm64"}
 
 

@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext, Timeouts
+from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.packages.oci_errors import OciError
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,
@@ -46,7 +47,7 @@ def digest(
     **settings: Any,
 ) -> str:
     insecure = tuple(server.host for server in plain)
-    fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
+    fetcher = OciFetcher(OciConfig(insecure=insecure, **settings), keys or Keychain({}))
     return fetcher.resolve_digest(reference, FetchContext(timeouts=timeouts))
 
 
