@@ -148,7 +148,7 @@ def test_local_actor_listens_on_loopback_and_its_key_is_not_stored(
 ) -> None:
     caplog.set_level("DEBUG", "kagent_apply")
     with scripted_model(lambda _: "Noted.") as model:
-        commit_agents(tmp_path, model.url, template("solo"))
+        commit_agents(tmp_path, model.url, agent("solo"))
         with serve(_settings(tmp_path / "repo")) as server, open_chat(server.address, "solo") as chat:
             chat.ask("Hello.")
             hosts = _list_listening_hosts(tmp_path / "state")
