@@ -20,7 +20,10 @@ from kagent_render.pipeline.disk import DiskOutput
 from tests.offline import network_guard
 from tests.support import REPOSITORY
 
-EXAMPLE = REPOSITORY / "examples" / "incident"
+EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+"""The incident agents, rendered for the default target."""
+JUNE_EXAMPLE = REPOSITORY / "examples" / "incident"
+"""The same agents, rendered for `ate.dev/v1alpha1`."""
 _KEEP = os.environ.get("RENDERED_TEMPLATES_DIR")
 RENDERED_TEMPLATES_DIR = REPOSITORY / _KEEP if _KEEP else None
 """If set, `run` copies each rendered ActorTemplate here, for the oracle tests to validate."""
@@ -85,10 +88,10 @@ def _collect_actor_templates() -> Iterator[None]:
         yield
 
 
-def copy_example(target: Path, *, rendered: bool = True) -> Path:
+def copy_example(target: Path, *, rendered: bool = True, example: Path = EXAMPLE) -> Path:
     """Copy the incident example to `target`, with or without its rendered files."""
     ignored = None if rendered else shutil.ignore_patterns("rendered")
-    shutil.copytree(EXAMPLE, target, ignore=ignored)
+    shutil.copytree(example, target, ignore=ignored)
     return target
 
 

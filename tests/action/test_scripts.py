@@ -83,7 +83,7 @@ def test_stale_lock_is_annotated_and_fails(job: Job) -> None:
     edit(job.checkout / "lead.yaml", "You lead.", "You decide.")
     result = job.run("check")
     assert result.returncode == 1
-    assert "::error file=lead.yaml,line=12,col=3,title=LockStale" in result.stdout
+    assert "::error file=lead.yaml,line=20,col=3,title=LockStale" in result.stdout
     assert "`LockStale`" in job.summary
     assert "LockStale" in Path(job.outputs["sarif"]).read_text()
 

@@ -24,11 +24,10 @@ CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   substrate:
     workerPool: pool
     snapshotLocation: s3://snapshots/team
-    pauseImage: registry.example.com/pause@sha256:{zeros}
   artifacts:
     s3:
       endpoint: {endpoint}

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.platform import AGENT_FILES, write_platform
-from tests.cli.team import edit, write_team
+from tests.cli.team import edit, switch_to_june, write_team
 from tests.running import copy_example, run
 from tests.sources.git_repositories import git
 
@@ -24,6 +24,15 @@ def rendered_team(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def team(rendered_team: Path, tmp_path: Path) -> Path:
     """Return a copy of the rendered team, outside Git."""
     return shutil.copytree(rendered_team, tmp_path / "team")
+
+
+@pytest.fixture
+def june_team(tmp_path: Path) -> Path:
+    """Return the team, rendered for `ate.dev/v1alpha1`, outside Git."""
+    directory = switch_to_june(write_team(tmp_path / "june"))
+    result = run("render", cwd=directory)
+    assert result.status == 0, result.err
+    return directory
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.platform import AGENT_FILES, plugin
-from tests.cli.team import ONES, edit, write_team
+from tests.cli.team import ONES, append, edit, write_team
 from tests.running import run
 from tests.sources.git_repositories import git
 from tests.vendored import vendor_package
@@ -64,9 +64,9 @@ def edit_everything(directory: Path) -> None:
     """Make a mix of widening, narrowing and neutral edits, then render."""
     edit(directory / "lead.yaml", "You lead.", "You lead the team.\n    Say what you are not sure of.")
     edit(directory / "lead.yaml", "tools: [find, open]", "tools: [find, write]")
-    edit(directory / "lead.yaml", "isolation: Dedicated", "isolation: Shared")
+    edit(directory / "lead.yaml", "dedicated: critic", "dedicated: auditor")
     edit(directory / "lead.yaml", COMMIT, NEXT)
-    edit(directory / "lead.yaml", "  harnesses:\n", _AUDITOR)
+    append(directory / "lead.yaml", _AUDITOR)
     edit(directory / "harness.yaml", "value: info", "value: debug\n  - name: DB_PASSWORD\n    value: hunter2")
     edit(directory / "inputs.yaml", "model: some-model", "model: other-model")
     edit(directory / "stockout.yaml", "- stockout", "- stockout\n      slack:\n      - stockout")
@@ -80,10 +80,8 @@ def edit_everything(directory: Path) -> None:
 
 
 _AUDITOR = """\
-  - agent:
+  - subAgent:
       name: auditor
       description: Audits.
-      isolation: Dedicated
       templateRef: {name: auditor}
-  harnesses:
 """

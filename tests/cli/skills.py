@@ -15,6 +15,7 @@ from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.team import MEMBER, write_team
 
+ENDPOINT = "https://s3.example.com"
 STORE = ".kagent/artifacts"
 INDEX = f"{STORE}/index.yaml"
 ATTRIBUTES = f"{STORE}/.gitattributes"
@@ -30,15 +31,17 @@ def skill(name: str, more: str = "") -> Package:
 
 def source(name: str) -> ArtifactSource:
     """Return the S3 source of a skill."""
-    return ArtifactSource(S3Source("agent-content", f"skills/{name}.zip", "v1"))
+    return ArtifactSource(S3Source("agent-content", f"skills/{name}.zip", "v1", endpoint=ENDPOINT))
 
 
 def template(name: str, *skills: str) -> str:
-    """Return an AgentTemplate manifest that uses the given skills."""
+    """Return an Agent and an AgentTemplate that uses the given skills."""
     lines = "".join(
         f"  - name: {used}\n"
         "    source:\n"
-        f"      bucket: {{s3: {{bucket: agent-content, key: skills/{used}.zip, versionId: v1}}}}\n"
+        "      bucket:\n"
+        "        s3:\n"
+        f"          {{endpoint: {ENDPOINT}, bucket: agent-content, key: skills/{used}.zip, versionId: v1}}\n"
         for used in skills
     )
     return MEMBER.format(name) + (f"  skills:\n{lines}" if lines else "")

@@ -1,4 +1,4 @@
-"""A sample root that uses every kind of input, and helpers to edit and inspect it."""
+"""A sample root of kagent 1.0 Agents that uses every kind of input, and helpers to edit and inspect it."""
 
 from __future__ import annotations
 
@@ -13,46 +13,60 @@ PAIR = "team/runtime/lead"
 PAIR_DIRECTORY = "rendered/team/runtime/lead"
 LOCK = f"{PAIR_DIRECTORY}/revision.lock.yaml"
 
-CONFIG = f"""\
+CONFIG = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: ateapi/v1
+  controller:
+    name: kagent-controller
+"""
+
+JUNE_CONFIG = f"""\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
   target: ate.dev/v1alpha1
-  controller:
-    name: kagent-controller
   substrate:
-    workerPool: pool
-    snapshotLocation: s3://snapshots/team
     pauseImage: registry.example.com/pause@sha256:{ZEROS}
   retention:
     protect: true
 """
+"""For tests of `ate.dev/v1alpha1`. The other targets ignore these settings."""
 
 HARNESS = f"""\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: Harness
 metadata: {{namespace: team, name: runtime}}
 spec:
-  python: {{}}
+  kagent: {{}}
   workload:
     image: registry.example.com/runtime@sha256:{ZEROS}
   env:
   - name: LEVEL
     value: info
-  allowedAgentTemplates:
-    selector:
-      matchLabels: {{runtime: python}}
+  substrate:
+    workerPoolRef: {{name: pool}}
+    snapshotPolicy: {{location: "s3://snapshots/team"}}
 """
 
 LEAD = """\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata: {namespace: team, name: lead, labels: {owner: search}}
+spec:
+  harnessRef: {name: runtime}
+  template: {ref: {name: lead}}
+---
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
 metadata:
   namespace: team
   name: lead
   labels:
-    runtime: python
     tier: gold
+  annotations:
+    render.kagent.dev/dedicated: critic
 spec:
   description: Leads.
   modelConfig: {name: aws}
@@ -66,34 +80,34 @@ spec:
   - mcp:
       server: {kind: RemoteMCPServer, name: search}
       tools: [find, open]
-  - agent:
+  - subAgent:
       name: helper
       description: Helps.
       templateRef: {name: helper}
-  - agent:
+  - subAgent:
       name: critic
       description: Doubts.
-      isolation: Dedicated
       templateRef: {name: critic}
-  harnesses:
-    include:
-    - name: runtime
 """
 
 MEMBER = """\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata: {{namespace: team, name: {0}}}
+spec:
+  harnessRef: {{name: runtime}}
+  template: {{ref: {{name: {0}}}}}
+---
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
-metadata: {{namespace: team, name: {0}, labels: {{runtime: python}}}}
+metadata: {{namespace: team, name: {0}, labels: {{tier: silver}}}}
 spec:
   modelConfig: {{name: aws}}
   systemPrompt: You are the {0}.
-  harnesses:
-    include:
-    - name: runtime
 """
 
 INPUTS = """\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
 metadata: {namespace: team, name: aws}
 spec:
@@ -107,10 +121,9 @@ apiVersion: v1
 kind: Secret
 metadata: {namespace: team, name: aws}
 stringData:
-  AWS_ACCESS_KEY_ID: not-kept
-  AWS_SECRET_ACCESS_KEY: not-kept
+  AWS_BEARER_TOKEN_BEDROCK: not-kept
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: RemoteMCPServer
 metadata: {namespace: team, name: search}
 spec:
@@ -143,11 +156,15 @@ def write_team(directory: Path) -> Path:
     return directory
 
 
-def switch_to_ateapi(directory: Path) -> Path:
-    """Switch the team to the `ateapi/v1` target, which needs a Bedrock bearer token."""
-    edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1")
-    edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
+def switch_to_june(directory: Path) -> Path:
+    """Switch the team to the `ate.dev/v1alpha1` target without rendering it."""
+    (directory / "kagent-render.yaml").write_text(JUNE_CONFIG)
     return directory
+
+
+def append(path: Path, text: str) -> None:
+    """Add lines to a file. An agent's file ends with its template's spec, and `lead.yaml` with its tools."""
+    path.write_text(path.read_text() + text)
 
 
 def edit(path: Path, old: str, new: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 from typing import Any
 
@@ -14,36 +13,26 @@ from tests.cli.team import (
     CONFIG,
     HARNESS,
     INPUTS,
+    JUNE_CONFIG,
     PAIR_DIRECTORY,
+    ZEROS,
+    append,
     edit,
     lock_spec,
     write_team,
 )
 from tests.running import run, tree
 
-BEARER = INPUTS.replace("AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
-NEW = CONFIG.replace("ate.dev/v1alpha1", "ateapi/v1")
+ACCESS_KEYS = INPUTS.replace("AWS_BEARER_TOKEN_BEDROCK", "AWS_ACCESS_KEY_ID: a\n  AWS_SECRET_ACCESS_KEY")
+"""Bedrock credentials that only `ate.dev/v1alpha1` supports."""
 
 
 def write_root(directory: Path, **texts: str) -> Path:
     """Write the test project for `ateapi/v1`. `texts` replaces files, keyed by name without `.yaml`."""
     write_team(directory)
-    for name, text in {"kagent-render": NEW, "inputs": BEARER, **texts}.items():
+    for name, text in texts.items():
         (directory / f"{name}.yaml").write_text(text)
     return directory
-
-
-@pytest.fixture(scope="module")
-def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    root = write_root(tmp_path_factory.mktemp("root"))
-    done = run("render", "--offline", cwd=root)
-    assert done.status == 0, done.err
-    return root
-
-
-@pytest.fixture
-def root(rendered: Path, tmp_path: Path) -> Path:
-    return Path(shutil.copytree(rendered, tmp_path / "root"))
 
 
 def manifests(directory: Path) -> list[Any]:
@@ -52,13 +41,13 @@ def manifests(directory: Path) -> list[Any]:
 
 
 def test_manifests_use_placeholders_and_lock_has_bindings(
-    rendered: Path,
+    rendered_team: Path,
 ) -> None:
-    for manifest in manifests(rendered):
+    for manifest in manifests(rendered_team):
         env = {entry["name"]: entry.get("value") for entry in manifest["containers"][0]["env"]}
         assert env["AWS_BEARER_TOKEN_BEDROCK"] == "kagent-credential-injected"
         assert "aws" not in {*env.values()}
-    for found in lock_spec(rendered)["credentials"]:
+    for found in lock_spec(rendered_team)["credentials"]:
         assert found["bindings"] == [
             {
                 "hostname": "bedrock-runtime.eu-central-1.amazonaws.com",
@@ -69,7 +58,7 @@ def test_manifests_use_placeholders_and_lock_has_bindings(
 
 
 SHARED_HEADER = """\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
 metadata: {namespace: team, name: aws}
 spec:
@@ -79,7 +68,7 @@ spec:
   apiKeySecretKey: token
   anthropic: {baseUrl: "https://a.example.com"}
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: RemoteMCPServer
 metadata: {namespace: team, name: a}
 spec:
@@ -95,11 +84,11 @@ spec:
 def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
     of_server = SHARED_HEADER.partition("---\n")[2]
     elsewhere = of_server.replace("name: a}", "name: b}").replace("a.example", "b.example")
-    rest = BEARER.partition("---\n")[2]
+    rest = INPUTS.partition("---\n")[2]
     root = write_root(tmp_path / "root", inputs=f"{SHARED_HEADER}{elsewhere}{rest}")
     for name in ("a", "b"):
         tool = f"  - mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{name}]}}\n"
-        edit(root / "lead.yaml", "  harnesses:", f"{tool}  harnesses:")
+        append(root / "lead.yaml", tool)
     assert run("render", "--offline", cwd=root).status == 0
     hosts = {
         found["env"][:17]: [header["hostname"] for header in found["bindings"] if "prefix" not in header]
@@ -110,8 +99,8 @@ def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
     assert hosts == {"ANTHROPIC_API_KEY": both[:1], "KAGENT_CREDENTIAL": both}
 
 
-def test_lock_has_one_rule_per_origin(rendered: Path) -> None:
-    for egress in lock_spec(rendered)["egress"]:
+def test_lock_has_one_rule_per_origin(rendered_team: Path) -> None:
+    for egress in lock_spec(rendered_team)["egress"]:
         rules = [
             f"{scheme}://{rule['hostnames'][0]}:{rule['ports']['numbers'][0]}"
             for found in egress["rules"]
@@ -130,23 +119,22 @@ def test_lock_has_one_rule_per_origin(rendered: Path) -> None:
         ]
 
 
-def test_render_is_idempotent(root: Path) -> None:
-    assert run("check", "--frozen", cwd=root).status == 0
-    before = tree(root)
-    assert run("render", "--offline", cwd=root).status == 0
-    assert tree(root) == before
+def test_render_is_idempotent(team: Path) -> None:
+    assert run("check", "--frozen", cwd=team).status == 0
+    before = tree(team)
+    assert run("render", "--offline", cwd=team).status == 0
+    assert tree(team) == before
 
 
-def test_ignores_pause_image(root: Path) -> None:
-    (line,) = [line for line in NEW.splitlines(keepends=True) if "pauseImage" in line]
-    edit(root / "kagent-render.yaml", line, "")
-    assert run("check", "--frozen", cwd=root).status == 0
-    assert "spec.substrate.pauseImage" not in {found.get("key") for found in lock_spec(root)["inputs"]}
+def test_ignores_pause_image(team: Path) -> None:
+    append(team / "kagent-render.yaml", f"  substrate: {{pauseImage: example.com/pause@sha256:{ZEROS}}}\n")
+    assert run("check", "--frozen", cwd=team).status == 0
+    assert "spec.substrate.pauseImage" not in {found.get("key") for found in lock_spec(team)["inputs"]}
 
 
-def test_ignores_protection(root: Path) -> None:
-    edit(root / "kagent-render.yaml", "protect: true", "protect: false")
-    assert run("check", "--frozen", cwd=root).status == 0
+def test_ignores_protection(team: Path) -> None:
+    append(team / "kagent-render.yaml", "  retention: {protect: false}\n")
+    assert run("check", "--frozen", cwd=team).status == 0
 
 
 @pytest.mark.parametrize(
@@ -157,10 +145,10 @@ def test_ignores_protection(root: Path) -> None:
         ("port: 8081", "port: 1"),
     ],
 )
-def test_detects_edited_manifest(root: Path, old: str, new: str) -> None:
-    (path,) = (root / PAIR_DIRECTORY / "actortemplates").glob("*critic*")
+def test_detects_edited_manifest(team: Path, old: str, new: str) -> None:
+    (path,) = (team / PAIR_DIRECTORY / "actortemplates").glob("*critic*")
     path.write_text(path.read_text().replace(old, new, 1))
-    done = run("check", "--frozen", "-o", "json", cwd=root)
+    done = run("check", "--frozen", "-o", "json", cwd=team)
     assert [diagnostic["reason"] for diagnostic in done.errors] == ["OutputDrift"]
 
 
@@ -170,14 +158,10 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
 @pytest.mark.parametrize(
     ("texts", "expected"),
     [
-        ({"inputs": INPUTS}, [AWS]),
-        (
-            {"kagent-render": NEW.replace("s3://snapshots/team", "snapshots")},
-            [("ConfigInvalid", "RenderConfig/None", "spec.substrate.snapshotLocation")],
-        ),
+        ({"inputs": ACCESS_KEYS}, [AWS]),
         (
             {
-                "kagent-render": NEW
+                "kagent-render": CONFIG
                 + "  tools: {url: 'https://Kagent-Controller.kagent.svc.cluster.local:8084'}\n"
             },
             [("ConfigInvalid", "RenderConfig/None", "spec.tools.url")],
@@ -187,16 +171,11 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
             [("InvalidSpec", "Harness/runtime", "spec.workload.image")],
         ),
         (
-            {"kagent-render": NEW + "  tools: {url: 'https://10.0.0.1:8085'}\n"},
+            {"kagent-render": CONFIG + "  tools: {url: 'https://10.0.0.1:8085'}\n"},
             [("ConfigInvalid", "RenderConfig/None", "spec.tools.url")],
         ),
         (
-            {
-                "harness": HARNESS.replace(
-                    "spec:\n",
-                    "spec:\n  substrate: {workerPoolRef: {name: p}, snapshotPolicy: {location: s}}\n",
-                )
-            },
+            {"harness": HARNESS.replace("s3://snapshots/team", "s")},
             [("InvalidSpec", "Harness/runtime", "spec.substrate.snapshotPolicy.location")],
         ),
         (
@@ -208,11 +187,7 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
             [("ReservedEnvName", "Harness/runtime", "spec.env[0].name")],
         ),
         (
-            {"harness": HARNESS.replace("value: info", "credentialRef: {name: any, key: token}")},
-            [("CredentialUnsupported", "Harness/runtime", "spec.env[0].credentialRef")],
-        ),
-        (
-            {"inputs": BEARER.replace("https://search.example.com", "http://192.0.2.7")},
+            {"inputs": INPUTS.replace("https://search.example.com", "http://192.0.2.7")},
             [("EgressUnsupported", "RemoteMCPServer/search", "spec.url")],
         ),
     ],
@@ -234,32 +209,46 @@ def test_rejects_unsupported_configuration(
     assert done.status == (2 if expected[0][0] == "ConfigInvalid" else 1)
 
 
+def test_rejects_invalid_default_snapshot_location(incident: Path) -> None:
+    edit(incident / "kagent-render.yaml", "s3://agent-snapshots/agent-team", "snapshots")
+    done = run("check", "--offline", "-o", "json", cwd=incident)
+    (error,) = done.errors
+    assert done.status == 2
+    assert (error["reason"], error["field"]) == ("ConfigInvalid", "spec.substrate.snapshotLocation")
+
+
+def test_rejects_credential_in_variable_of_older_harness(incident: Path) -> None:
+    append(incident / "agents/python-runtime.yaml", "  env: [{name: A, credentialRef: {name: a, key: k}}]\n")
+    done = run("check", "--offline", "-o", "json", cwd=incident)
+    (error,) = done.errors
+    assert done.status == 1
+    assert (error["reason"], error["field"]) == ("CredentialUnsupported", "spec.env[0].credentialRef")
+
+
 @pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR"])
 def test_v1alpha1_allows_variables_reserved_by_v1(name: str, tmp_path: Path) -> None:
-    texts = {"kagent-render": CONFIG, "harness": HARNESS.replace("LEVEL", name)}
+    texts = {"kagent-render": JUNE_CONFIG, "harness": HARNESS.replace("LEVEL", name)}
     done = run("render", "--offline", cwd=write_root(tmp_path / "root", **texts))
     assert done.status == 0, done.err
 
 
 @pytest.mark.parametrize("target", ["ateapi/v0.4", "ateapi/v0.4.0-alpha1"])
-def test_removed_target_names_its_replacement(root: Path, target: str) -> None:
-    edit(root / "kagent-render.yaml", "ateapi/v1", target)
-    done = run("check", "-o", "json", cwd=root)
+def test_removed_target_names_its_replacement(team: Path, target: str) -> None:
+    edit(team / "kagent-render.yaml", "ateapi/v1", target)
+    done = run("check", "-o", "json", cwd=team)
     assert done.status == 2
     assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", "spec.target")]
     assert "`ateapi/v1`" in done.errors[0]["message"]
 
 
-def with_substrate(directory: Path, *lines: str, config: str = NEW) -> Path:
+def with_substrate(directory: Path, *lines: str) -> Path:
     """Write the test project with additional lines in `spec.substrate`."""
     added = "".join(f"    {line}\n" for line in lines)
-    return write_root(
-        directory, **{"kagent-render": config.replace("  substrate:\n", f"  substrate:\n{added}")}
-    )
+    return write_root(directory, **{"kagent-render": f"{CONFIG}  substrate:\n{added}"})
 
 
-def test_defaults_to_one_cpu_and_the_pool_in_the_agents_namespace(rendered: Path) -> None:
-    manifest = manifests(rendered)[0]
+def test_defaults_to_one_cpu_and_the_pool_in_the_agents_namespace(rendered_team: Path) -> None:
+    manifest = manifests(rendered_team)[0]
     assert manifest["resources"] == {"limits": {"cpuMillicores": "1000", "memoryBytes": "1073741824"}}
     assert manifest["workerSelector"]["matchLabels"]["kagent.dev/worker-pool-namespace"] == "team"
 
@@ -284,10 +273,9 @@ def test_rejects_invalid_limit(tmp_path: Path, limit: str) -> None:
     assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", field)]
 
 
-def test_rejects_limits_on_a_target_that_would_ignore_them(tmp_path: Path) -> None:
-    done = run(
-        "check", "-o", "json", cwd=with_substrate(tmp_path / "root", "resources: {cpu: 2}", config=CONFIG)
-    )
+def test_rejects_limits_on_a_target_that_would_ignore_them(june_team: Path) -> None:
+    edit(june_team / "kagent-render.yaml", "  substrate:\n", "  substrate:\n    resources: {cpu: 2}\n")
+    done = run("check", "-o", "json", cwd=june_team)
     assert [error["field"] for error in done.errors] == ["spec.substrate.resources"]
 
 
@@ -303,7 +291,7 @@ def test_rejects_limits_on_a_target_that_would_ignore_them(tmp_path: Path) -> No
     ],
 )
 def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestion: str | None) -> None:
-    root = write_root(tmp_path / "root", inputs=BEARER.replace("https://search.example.com", address))
+    root = write_root(tmp_path / "root", inputs=INPUTS.replace("https://search.example.com", address))
     done = run("render", "--offline", cwd=root)
     assert done.status == 0
     assert suggestion in done.err if suggestion else "EgressUnsupported" not in done.err
@@ -313,20 +301,24 @@ def test_in_cluster_server_gets_its_full_name(tmp_path: Path) -> None:
     server = "apiVersion: kagent.dev/v1alpha1\nkind: MCPServer\n"
     server += "metadata: {namespace: team, name: files}\nspec: {deployment: {port: 3000}}\n"
     root = write_root(tmp_path / "root", server=server)
-    tool = "  - mcp: {server: {kind: MCPServer, name: files}, tools: [read]}\n"
-    edit(root / "lead.yaml", "  harnesses:", f"{tool}  harnesses:")
+    # A kagent 1.0 template cannot refer to an MCPServer.
+    template = "kagent.dev/v1alpha3\nkind: AgentTemplate"
+    edit(root / "helper.yaml", f"api.{template}", template.replace("v1alpha3", "v1alpha2"))
+    append(
+        root / "helper.yaml", "  tools: [{mcp: {server: {kind: MCPServer, name: files}, tools: [read]}}]\n"
+    )
     assert run("render", "--offline", cwd=root).status == 0
     assert "http://files.team.svc.cluster.local:3000" in lock_spec(root)["egress"][0]["origins"]
     assert "http://files.team.svc.cluster.local:3000/mcp" in str(manifests(root))
 
 
 @pytest.mark.parametrize(("snapshots", "fidelity"), [("memory", "MEMORY"), ("files", "VOLUMES")])
-def test_snapshots_and_probe_timeout_can_be_set(root: Path, snapshots: str, fidelity: str) -> None:
-    config = yaml.safe_load(NEW)
-    config["spec"]["substrate"] |= {"snapshots": snapshots, "probeTimeoutSeconds": 90}
-    (root / "kagent-render.yaml").write_text(yaml.safe_dump(config))
-    assert run("render", "--offline", cwd=root).status == 0
-    manifest = manifests(root)[0]
+def test_snapshots_and_probe_timeout_can_be_set(team: Path, snapshots: str, fidelity: str) -> None:
+    config = yaml.safe_load(CONFIG)
+    config["spec"]["substrate"] = {"snapshots": snapshots, "probeTimeoutSeconds": 90}
+    (team / "kagent-render.yaml").write_text(yaml.safe_dump(config))
+    assert run("render", "--offline", cwd=team).status == 0
+    manifest = manifests(team)[0]
     assert manifest["snapshotConfig"]["preferredFidelity"] == f"SNAPSHOT_FIDELITY_{fidelity}"
     assert manifest["containers"][0]["wakeupProbe"]["timeoutSeconds"] == 90
 

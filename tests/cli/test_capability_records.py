@@ -75,10 +75,10 @@ def test_lock_names_matching_record(project: Path) -> None:
 @pytest.mark.parametrize(
     ("capability", "fields"),
     [
-        ("nativeAgentTools", {"spec.tools[1].agent"}),
-        ("dedicatedAgentTools", {"spec.tools[2].agent"}),
-        ("mcpInjection", {"spec.tools[0].mcp", "spec.tools[2].agent"}),
-        ("childTools", {"spec.tools[1].agent"}),
+        ("nativeAgentTools", {"spec.tools[1].subAgent"}),
+        ("dedicatedAgentTools", {"spec.tools[2].subAgent"}),
+        ("mcpInjection", {"spec.tools[0].mcp", "spec.tools[2].subAgent"}),
+        ("childTools", {"spec.tools[1].subAgent"}),
     ],
 )
 def test_disabled_capability_fails_only_pairs_that_need_it(
@@ -127,7 +127,7 @@ def test_same_as_allows_overrides_with_transcript(project: Path) -> None:
     fields = {
         diagnostic["field"] for diagnostic in check(project).errors if "`our-adk`" in diagnostic["message"]
     }
-    assert "spec.tools[2].agent" in fields
+    assert "spec.tools[2].subAgent" in fields
     messages = [diagnostic["message"] for diagnostic in check(project).errors]
     assert not any("`nativeAgentTools`" in message for message in messages)
 
@@ -174,13 +174,14 @@ def test_same_as_inherits_capabilities(project: Path) -> None:
 def test_mcp_only_template_needs_no_agent_support(project: Path) -> None:
     write_record(project, nativeAgentTools="false", maxNativeAgentDepth="0", dedicatedAgentTools="false")
     lead = (project / "lead.yaml").read_text()
-    alone = lead.replace("name: lead", "name: searcher").split("  - agent:")[0] + "  harnesses:\n"
-    (project / "searcher.yaml").write_text(f"{alone}    include:\n    - name: runtime\n")
+    alone = lead.replace("name: lead", "name: searcher").split("  - subAgent:")[0]
+    (project / "searcher.yaml").write_text(alone)
+    edit(project / "searcher.yaml", "  annotations:\n    render.kagent.dev/dedicated: critic\n", "")
     done = run("render", "--keep-going", "--strict", "-o", "json", cwd=project)
     assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
     assert {diagnostic["field"] for diagnostic in done.errors} == {
-        "spec.tools[1].agent",
-        "spec.tools[2].agent",
+        "spec.tools[1].subAgent",
+        "spec.tools[2].subAgent",
     }
     assert (project / "rendered/team/runtime/searcher/revision.lock.yaml").exists()
 
@@ -372,15 +373,16 @@ def test_reports_unsupported_capability_for_each_harness(project: Path) -> None:
     (project / "other.yaml").write_text(
         harness.replace("name: runtime}", "name: other}").replace(ZEROS, ONES)
     )
-    for name in (LEAD, HELPER, CRITIC):
-        edit(project / f"{name}.yaml", "    - name: runtime\n", "    - name: runtime\n    - name: other\n")
+    agent = (project / "lead.yaml").read_text().partition("---")[0]
+    agent = agent.replace("team, name: lead", "team, name: deputy").replace("name: runtime", "name: other")
+    (project / "deputy.yaml").write_text(agent)
     write_record(project, nativeAgentTools="false")
     write_record(project, name="theirs", file="theirs.yaml", nativeAgentTools="false")
     edit(project / ".kagent/capabilities/theirs.yaml", f"images: ['{DIGEST}']", f"images: ['sha256:{ONES}']")
     unsupported = [
         diagnostic for diagnostic in check(project).errors if diagnostic["reason"] == "CapabilityUnsupported"
     ]
-    assert {diagnostic["field"] for diagnostic in unsupported} == {"spec.tools[1].agent"}
+    assert {diagnostic["field"] for diagnostic in unsupported} == {"spec.tools[1].subAgent"}
     assert [
         (diagnostic["pair"]["harness"], "`ours`" in diagnostic["message"]) for diagnostic in unsupported
     ] == [

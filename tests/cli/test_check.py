@@ -130,25 +130,11 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         ("ConfigMap/texts", "data.rules"),
         [LEAD],
     ),
-    "the key names of a Secret": (
-        "inputs.yaml",
-        "  AWS_SECRET_ACCESS_KEY: not-kept\n",
-        "  AWS_SECRET_ACCESS_KEY: not-kept\n  AWS_SESSION_TOKEN: not-kept\n",
-        ("Secret/aws", None),
-        [CRITIC, HELPER, LEAD],
-    ),
-    "the pause image": (
-        "kagent-render.yaml",
-        ZEROS,
-        ONES,
-        ("RenderConfig/None", "spec.substrate.pauseImage"),
-        [CRITIC, HELPER, LEAD],
-    ),
     "the worker pool": (
-        "kagent-render.yaml",
-        "workerPool: pool",
-        "workerPool: pond",
-        ("RenderConfig/None", "spec.substrate.workerPool"),
+        "harness.yaml",
+        "name: pool",
+        "name: pond",
+        ("Harness/runtime", "spec.substrate"),
         [CRITIC, HELPER, LEAD],
     ),
     "the controller": (
@@ -160,8 +146,8 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
     ),
     "the tools address": (
         "kagent-render.yaml",
-        "  substrate:\n",
-        "  tools: {url: 'https://tools.example.com'}\n  substrate:\n",
+        "  controller:\n",
+        "  tools: {url: 'https://tools.example.com'}\n  controller:\n",
         ("RenderConfig/None", "spec.tools.url"),
         [LEAD],
     ),
@@ -189,7 +175,10 @@ def test_reports_edit_that_made_lock_stale(
     [
         pytest.param("inputs.yaml", "Nobody reads this.", "Still nobody.", id="unused ConfigMap key"),
         pytest.param(
-            "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: other", id="a Secret's value"
+            "inputs.yaml",
+            "AWS_BEARER_TOKEN_BEDROCK: not-kept",
+            "AWS_BEARER_TOKEN_BEDROCK: other",
+            id="a Secret's value",
         ),
         pytest.param("harness.yaml", "spec:\n", "# a comment\nspec:\n", id="a comment"),
         pytest.param("lead.yaml", "[find, open]", "\n      - find\n      - open", id="reformatted YAML"),
@@ -211,7 +200,7 @@ def test_reports_each_edit_separately(team: Path) -> None:
 
 def test_changed_model_reference_points_at_template(team: Path) -> None:
     (team / "other.yaml").write_text(
-        "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\nmetadata: {namespace: team, name: other}\n"
+        "apiVersion: api.kagent.dev/v1alpha3\nkind: ModelConfig\nmetadata: {namespace: team, name: other}\n"
         "spec: {provider: Ollama, model: m, ollama: {host: 'http://ollama:11434'}}\n"
     )
     edit(team / "lead.yaml", "{name: aws}", "{name: other}")
@@ -220,11 +209,9 @@ def test_changed_model_reference_points_at_template(team: Path) -> None:
 
 
 def test_version_conversion_points_at_api_version(team: Path) -> None:
-    for name in ("lead", "helper", "critic"):
-        text = (team / f"{name}.yaml").read_text()
-        text = text.replace("kagent.dev/v1alpha2", "kagent.dev/v1alpha3").partition("  harnesses:")[0]
-        (team / f"{name}.yaml").write_text(text)
-    assert ("LockStale", "AgentTemplate/lead", "apiVersion") in summarize_errors(check(team))
+    template = "kagent.dev/v1alpha3\nkind: AgentTemplate"
+    edit(team / "helper.yaml", f"api.{template}", template)
+    assert ("LockStale", "AgentTemplate/helper", "apiVersion") in summarize_errors(check(team))
 
 
 def test_reports_changed_adapter_format(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -246,12 +233,38 @@ def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.Monke
     assert all("capability record `kagent-runtime`" in error["message"] for error in result.errors)
 
 
-def test_reports_changed_retention_protect(team: Path) -> None:
-    edit(team / "kagent-render.yaml", "protect: true", "protect: false")
-    result = check(team)
+@pytest.mark.parametrize(
+    ("old", "new", "field"),
+    [
+        ("protect: true", "protect: false", "spec.retention.protect"),
+        (ZEROS, ONES, "spec.substrate.pauseImage"),
+    ],
+    ids=["protection", "pause image"],
+)
+def test_reports_changed_june_setting(june_team: Path, old: str, new: str, field: str) -> None:
+    edit(june_team / "kagent-render.yaml", old, new)
+    result = check(june_team)
     assert result.status == 1
-    assert summarize_errors(result) == [("LockStale", "RenderConfig/None", "spec.retention.protect")]
+    assert summarize_errors(result) == [("LockStale", "RenderConfig/None", field)]
     assert stale(result) == [CRITIC, HELPER, LEAD]
+
+
+def test_reports_changed_key_names_of_secret(june_team: Path) -> None:
+    """The key names select the kind of Bedrock credential, and only `ate.dev/v1alpha1` supports several."""
+    edit(
+        june_team / "inputs.yaml", "AWS_BEARER_TOKEN_BEDROCK", "AWS_ACCESS_KEY_ID: a\n  AWS_SECRET_ACCESS_KEY"
+    )
+    result = check(june_team)
+    assert summarize_errors(result) == [("LockStale", "Secret/aws", None)]
+    assert result.errors[0]["source"]["path"] == "inputs.yaml"
+    assert stale(result) == [CRITIC, HELPER, LEAD]
+
+
+def test_reports_changed_default_worker_pool(incident: Path) -> None:
+    edit(incident / "kagent-render.yaml", "shared-pool", "pond")
+    assert summarize_errors(check(incident)) == [
+        ("LockStale", "RenderConfig/None", "spec.substrate.workerPool")
+    ]
 
 
 def find_manifest(directory: Path, name: str = "lead-runtime-critic") -> str:
@@ -361,7 +374,7 @@ def test_lock_of_deleted_pair_is_stale(team: Path) -> None:
 
 LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
     # edit to apply, expected reason, expected line
-    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 14),
+    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 22),
     "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 11),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
     "newer schema": (lambda text: text.replace("    version: 1\n", "    version: 2\n", 1), "LockInvalid", 8),
@@ -414,7 +427,7 @@ def test_invalid_document_blocks_dependent_pairs(team: Path) -> None:
 
 
 def test_unparsable_file_does_not_count_as_deleted_pair(team: Path) -> None:
-    (team / "lead.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [AgentTemplate\n")
+    (team / "lead.yaml").write_text("apiVersion: api.kagent.dev/v1alpha3\nkind: [AgentTemplate\n")
     result = check(team)
     assert [reason for reason, _, _ in summarize_errors(result)] == ["YAMLInvalid"]
     assert result.json["changed"] == []
@@ -459,13 +472,13 @@ def test_json_always_contains_all_keys(team: Path) -> None:
         "message": stale_lock["message"],
         "hint": "run `kagent-render render` and commit the result",
         "object": {
-            "apiVersion": "kagent.dev/v1alpha2",
+            "apiVersion": "api.kagent.dev/v1alpha3",
             "kind": "AgentTemplate",
             "namespace": "team",
             "name": "lead",
         },
         "field": "spec.systemPrompt",
-        "source": {"path": "lead.yaml", "line": 12, "column": 3},
+        "source": {"path": "lead.yaml", "line": 20, "column": 3},
         "pair": {"namespace": "team", "harness": "runtime", "template": "lead"},
     }
     unmanaged = next(item for item in document["diagnostics"] if item["reason"] == "OutputDrift")

@@ -27,7 +27,7 @@ def project(tmp_path: Path) -> Path:
 
 
 def add_skill(project: Path, source: str) -> None:
-    edit(project / "lead.yaml", "  tools:\n", f"  skills: [{{name: triage, source: {source}}}]\n  tools:\n")
+    team.append(project / "helper.yaml", f"  skills: [{{name: triage, source: {source}}}]\n")
 
 
 def serve_skill(request: Request) -> None:
@@ -40,6 +40,9 @@ def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Commit a project with a vendored S3 skill. Only a `foreign` location serves different content."""
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     with serving(serve_skill) as server:
+        # Only this version of the API lets a skill take its endpoint from the RenderConfig.
+        kind = "\nkind: AgentTemplate"
+        edit(project / "helper.yaml", f"api.kagent.dev/v1alpha3{kind}", f"kagent.dev/v1alpha2{kind}")
         add_skill(project, "{bucket: {s3: {bucket: original, key: a.zip, versionId: v1}}}")
         settings = f"spec:\n  artifacts: {{s3: {{endpoint: '{server.url}/original'}}}}\n"
         edit(project / "kagent-render.yaml", "spec:\n", settings)
@@ -52,7 +55,7 @@ def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 @pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize(
     "files",
-    [("lead.yaml", ".kagent/artifacts/index.yaml"), ("kagent-render.yaml",)],
+    [("helper.yaml", ".kagent/artifacts/index.yaml"), ("kagent-render.yaml",)],
     ids=["bucket", "endpoint"],
 )
 @pytest.mark.parametrize(("location", "status"), [("foreign", 1), ("mirror", 0)])
@@ -75,7 +78,7 @@ def test_moved_skill_widens_until_read_from_new_source(
         ("lead.yaml", "You lead.", "__KAGENT{{ print `_ENV` }}[TOKEN]__", "spec.systemPrompt"),
         ("inputs.yaml", "Be brief.", PLACEHOLDER, "spec.systemPrompt"),
         ("lead.yaml", "Leads.", PLACEHOLDER, "spec.description"),
-        ("lead.yaml", "Doubts.", PLACEHOLDER, "agent.description"),
+        ("lead.yaml", "Doubts.", PLACEHOLDER, "subAgent.description"),
         ("lead.yaml", "[find, open]", f"['{PLACEHOLDER}']", "mcp.tools[0]"),
         ("inputs.yaml", "some-model", PLACEHOLDER, "spec.model"),
         (
@@ -103,7 +106,7 @@ def test_authored_placeholder_is_rejected(project: Path, file: str, old: str, ne
 
 
 def test_flux_substitution_is_disabled_for_any_field(project: Path) -> None:
-    edit(project / "kagent-render.yaml", "://", "://b/${TOKEN}/")
+    edit(project / "harness.yaml", "  workload:\n", "  workload:\n    args: ['${TOKEN}']\n")
     assert run("render", cwd=project).status == 0
     templates = [path.read_text() for path in project.glob("rendered/**/actortemplates/*")]
     assert templates

@@ -93,13 +93,13 @@ ERRORS: dict[str, tuple[Callable[[Path], object], int, str]] = {
     ),
     "a lock is missing": (lambda root: (root / LOCK).unlink(), 1, "LockMissing"),
     "a lock was edited": (
-        lambda root: edit(root / LOCK, "  target: ate.dev/v1alpha1\n", "  target: other\n"),
+        lambda root: edit(root / LOCK, "  target: ateapi/v1\n", "  target: other\n"),
         1,
         "Lock",
     ),
     "a manifest was edited": (
         lambda root: [
-            path.write_text(path.read_text().replace("gvisor", "none"))
+            path.write_text(path.read_text().replace("port: 8081", "port: 1"))
             for path in (root / PAIR_DIRECTORY).glob("actortemplates/*")
         ],
         1,
@@ -156,7 +156,10 @@ def test_empty_output_requires_allow_empty(tmp_path: Path) -> None:
 def test_platform_agents_are_verified_but_not_printed(mixed: Path) -> None:
     result = generate(mixed)
     assert result.status == 0
-    assert {item["kind"] for item in yaml.safe_load_all(result.out)} == {"ActorTemplate", "PreparedRevision"}
+    assert {item["kind"] for item in yaml.safe_load_all(result.out)} == {
+        "PreparedActorTemplate",
+        "PreparedRevision",
+    }
     edit(mixed / "stockout.yaml", "      - stockout", "      - stockouts")
     result = generate(mixed)
     assert (result.status, result.out) == (1, "")

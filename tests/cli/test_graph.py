@@ -104,8 +104,8 @@ def test_impact_without_dependents(project: Path) -> None:
 
 
 def test_impact_shows_chain_and_binding(project: Path) -> None:
-    out = graph(project, "--impact", "Secret/aws/AWS_ACCESS_KEY_ID", PAIR).out
-    chain = "Secret/aws/AWS_ACCESS_KEY_ID → ModelConfig/aws → AgentTemplate"
+    out = graph(project, "--impact", "Secret/aws/AWS_BEARER_TOKEN_BEDROCK", PAIR).out
+    chain = "Secret/aws/AWS_BEARER_TOKEN_BEDROCK → ModelConfig/aws → AgentTemplate"
     assert f"├─ {chain}/lead\n" in out
     assert f"├─ {chain}/helper, bound as helper\n" in out
 
@@ -138,13 +138,13 @@ def test_impact_json_output(project: Path) -> None:
     assert document["reaches"] == [{"name": "team/runtime/lead", "kind": "Pair", "ways": ways}]
 
 
-CYCLE = "  tools:\n  - agent: {name: back, description: d, templateRef: {name: lead}}\n"
+CYCLE = "  tools:\n  - subAgent: {name: back, description: d, templateRef: {name: lead}}\n"
 BROKEN: list[tuple[str, str, str, str, list[str]]] = [
     ("a missing model", "lead.yaml", "name: aws", "name: none", ["lead", "helper", "critic"]),
     ("a missing template", "lead.yaml", "Ref: {name: helper}", "Ref: {name: x}", ["lead", "critic"]),
-    ("a cycle", "helper.yaml", "  harnesses:", f"{CYCLE}  harnesses:", ["lead", "helper", "critic"]),
+    ("a cycle", "helper.yaml", "  modelConfig:", f"{CYCLE}  modelConfig:", ["lead", "helper", "critic"]),
     ("an invalid root", "lead.yaml", "description: Leads.", "descripton: x", []),
-    ("label not admitted", "critic.yaml", "runtime: python", "runtime: other", ["lead", "helper", "critic"]),
+    ("a missing Harness", "lead.yaml", "name: runtime", "name: other", ["lead", "helper", "critic"]),
 ]  # fmt: skip
 
 

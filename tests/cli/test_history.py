@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.team import LOCK, PAIR_DIRECTORY, edit, switch_to_ateapi
+from tests.cli.team import LOCK, PAIR_DIRECTORY, edit, switch_to_june
 from tests.running import run, tree
 from tests.sources.git_repositories import ENVIRONMENT, git
 
@@ -33,10 +33,10 @@ def test_output_is_the_same_with_and_without_history(committed: Path) -> None:
     assert tree(committed / "rendered") == render_from_scratch(committed)
 
 
-@pytest.mark.parametrize(("operation", "packaged"), [("merge", False), ("merge", True), ("rebase", True)])
-def test_render_resolves_conflicts(committed: Path, operation: str, packaged: bool) -> None:
-    if packaged:
-        render_and_commit(switch_to_ateapi(committed))
+@pytest.mark.parametrize(("operation", "june"), [("merge", False), ("merge", True), ("rebase", False)])
+def test_render_resolves_conflicts(committed: Path, operation: str, june: bool) -> None:
+    if june:
+        render_and_commit(switch_to_june(committed))
     git(committed, "branch", "topic")
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     render_and_commit(committed)

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from tests.cli.team import PAIR_DIRECTORY, edit, switch_to_ateapi, write_team
+from tests.cli.team import CONFIG, PAIR_DIRECTORY, edit, switch_to_june, write_team
 from tests.running import Run, run, tree
 from tests.sources.git_repositories import git
 from tests.support import find_program
@@ -23,8 +23,8 @@ KUSTOMIZATION = f"{PAIR_DIRECTORY}/kustomization.yaml"
 
 @pytest.fixture(scope="module")
 def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Render and commit the team for `ateapi/v1`. Tests must copy it before changing it."""
-    directory = switch_to_ateapi(write_team(tmp_path_factory.mktemp("packaged") / "team"))
+    """Render and commit the team. Tests must copy it before changing it."""
+    directory = write_team(tmp_path_factory.mktemp("packaged") / "team")
     assert run("render", cwd=directory).status == 0
     git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
     commit(directory)
@@ -114,7 +114,7 @@ def find_size_error(result: Run) -> dict[str, Any]:
 
 
 def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
-    directory = switch_to_ateapi(write_team(tmp_path / "team"))
+    directory = write_team(tmp_path / "team")
     assert run("render", cwd=directory).status == 0
     size = max(map(len, tree(directory / PAIR_DIRECTORY).values()))
     shutil.rmtree(directory / "rendered")
@@ -130,12 +130,12 @@ def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
 
 def test_switching_target_and_back_restores_output(team: Path) -> None:
     before, config = tree(team), team / "kagent-render.yaml"
-    edit(config, "ateapi/v1", "ate.dev/v1alpha1")
+    switch_to_june(team)
     stale = run("check", "-o", "json", cwd=team)
     assert {error["reason"] for error in stale.errors} == {"LockStale"}
     assert run("render", cwd=team).status == 0
     assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate", "PreparedRevision"}
-    edit(config, "ate.dev/v1alpha1", "ateapi/v1")
+    config.write_text(CONFIG)
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
 

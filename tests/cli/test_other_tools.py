@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.cli.team import LOCK, edit
+from tests.cli.team import LOCK, edit, switch_to_june
 from tests.running import run, tree
 from tests.sources.git_repositories import git
 
@@ -66,7 +66,8 @@ def test_hint_completes_a_partial_clone(revised: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("protect", ["true", "false"])
-def test_large_actor_template_requests_server_side_apply(team: Path, protect: str) -> None:
+def test_large_june_template_requests_server_side_apply(team: Path, protect: str) -> None:
+    switch_to_june(team)
     edit(team / "kagent-render.yaml", "protect: true", f"protect: {protect}")
     edit(team / "lead.yaml", "You lead.", '<td>"1"</td>' * 8000)
     assert run("render", cwd=team).status == 0

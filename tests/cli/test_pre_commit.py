@@ -208,7 +208,7 @@ def test_invalid_manifest_reports_one_error(hooks: Hooks, render_repo: Path) -> 
     passed, output = hooks.commit(render_repo)
     assert not passed
     assert output.count("error[UnknownField]") == 1
-    assert "--> lead.yaml:11:3 " in output
+    assert "--> lead.yaml:19:3 " in output
     assert "Traceback" not in output
     assert tree(render_repo / "rendered") == before
 

@@ -16,6 +16,7 @@ from tests.cli.team import (
     PAIR_DIRECTORY,
     actor_templates,
     add_warning,
+    append,
     edit,
     lock_spec,
     write_team,
@@ -61,9 +62,10 @@ def test_edit_rewrites_only_affected_pair(team: Path) -> None:
 def test_uid_and_generation_do_not_affect_the_lock(team: Path) -> None:
     before = lock_spec(team)
     for name in ("harness.yaml", "lead.yaml"):
-        manifest = yaml.safe_load((team / name).read_text())
-        manifest["metadata"].update(uid="recreated", generation=7)
-        (team / name).write_text(yaml.safe_dump(manifest))
+        manifests = list(yaml.safe_load_all((team / name).read_text()))
+        for manifest in manifests:
+            manifest["metadata"].update(uid="recreated", generation=7)
+        (team / name).write_text(yaml.safe_dump_all(manifests))
     assert run("render", cwd=team).status == 0
     assert lock_spec(team) == before
 
@@ -183,10 +185,10 @@ def test_hand_edits_are_replaced(team: Path) -> None:
 def test_strict_turns_warnings_into_errors(team: Path) -> None:
     add_warning(team)
     before = tree(team)
-    for command, others in (("render", ()), ("check", ("PlaceholderDigest",))):
+    for command in ("render", "check"):
         result = run(command, "--strict", "-o", "json", cwd=team)
         assert result.status == 1
-        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven", *others}
+        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven"}
     assert tree(team) == before
 
 
@@ -294,10 +296,9 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
 
 def test_indents_nested_sub_agents(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
-    edit(
+    append(
         directory / "critic.yaml",
-        "  harnesses:",
-        "  tools:\n  - agent: {name: aide, description: Aids., templateRef: {name: helper}}\n  harnesses:",
+        "  tools:\n  - subAgent: {name: aide, description: Aids., templateRef: {name: helper}}\n",
     )
     lines = run("render", cwd=directory).err.splitlines()
     assert lines[-3].startswith("└─ critic ")
@@ -396,7 +397,7 @@ def test_reports_revision_of_valid_pair_when_another_fails(team: Path) -> None:
 
 
 def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
-    assert run("init", "--target", "ate.dev/v1alpha1", cwd=tmp_path).status == 0
+    assert run("init", cwd=tmp_path).status == 0
     agent = tmp_path / "agents/assistant.yaml"
     prompt = "  systemPrompt: |\n    You answer questions about the team's services.\n"
     edit(
@@ -409,19 +410,24 @@ def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
     assert "a \\u0080 b \\u007f c \\ufffe d" in manifest.read_text()
     edit(
         tmp_path / "agents/python-runtime.yaml",
-        "  python: {}\n",
-        '  python: {}\n  env: [{name: A, value: "\\x80"}]\n',
+        "  kagent: {}\n",
+        '  kagent: {}\n  env: [{name: A, value: "\\x80"}]\n',
     )
     [error] = run("check", "-o", "json", cwd=tmp_path).errors
     assert (error["reason"], error["object"]["kind"]) == ("InvalidSpec", "Harness")
 
 
-def test_harness_is_named_only_if_a_template_has_several(team: Path) -> None:
-    harness = (team / "harness.yaml").read_text()
-    (team / "second.yaml").write_text(harness.replace("name: runtime", "name: second"))
-    edit(team / "helper.yaml", "    - name: runtime\n", "    - name: runtime\n    - name: second\n")
-    stale = run("check", cwd=team).err
-    assert "`team/second/helper` has no lock" in stale
-    assert "while preparing team/second/helper" in stale
-    listed = {line.split()[0] for line in run("render", cwd=team).err.splitlines() if "sha256:" in line}
-    assert listed == {"team/critic", "team/lead", "team/runtime/helper", "team/second/helper"}
+def test_harness_is_named_only_if_a_template_has_several(incident: Path) -> None:
+    harness = (incident / "agents/python-runtime.yaml").read_text()
+    (incident / "agents/second.yaml").write_text(harness.replace("python-runtime", "second"))
+    append(incident / "agents/specialists.yaml", "    - name: second\n")
+    stale = run("check", cwd=incident).err
+    assert "`agent-team/second/incident-reviewer` has no lock" in stale
+    assert "while preparing agent-team/second/incident-reviewer" in stale
+    listed = {line.split()[0] for line in run("render", cwd=incident).err.splitlines() if "sha256:" in line}
+    assert listed == {
+        "agent-team/incident-coordinator",
+        "agent-team/incident-researcher",
+        "agent-team/python-runtime/incident-reviewer",
+        "agent-team/second/incident-reviewer",
+    }

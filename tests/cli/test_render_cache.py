@@ -59,7 +59,7 @@ EDITS: dict[str, Callable[[Path], object]] = {
     "nothing": lambda root: None,
     "another prompt": lambda root: edit(root / "lead.yaml", "You lead.", "You follow."),
     "an unknown field": lambda root: edit(root / "lead.yaml", "description: Leads.", "descripton: Leads."),
-    "invalid YAML": lambda root: edit(root / "lead.yaml", "spec:", "spec: ["),
+    "invalid YAML": lambda root: edit(root / "lead.yaml", "tools:\n", "tools: [\n"),
     "a missing ConfigMap referenced by an unchanged file": lambda root: edit(
         root / "inputs.yaml", "name: texts}", "name: other}"
     ),
@@ -67,13 +67,11 @@ EDITS: dict[str, Callable[[Path], object]] = {
     "a duplicate of a cached object": lambda root: shutil.copy(root / "critic.yaml", root / "a.yaml"),
     "an unchanged file at another path": lambda root: (root / "lead.yaml").rename(root / "other.yaml"),
     "objects in another order": lambda root: (root / "helper.yaml").rename(root / "a.yaml"),
-    "shifted line numbers": lambda root: edit(
-        root / "lead.yaml", "apiVersion: kagent.dev/v1alpha2", "# a\n# b\napiVersion: kagent.dev/v1alpha2"
-    ),
-    "another version of the API": lambda root: edit(root / "harness.yaml", "v1alpha2", "v1alpha9"),
+    "shifted line numbers": lambda root: edit(root / "lead.yaml", "---\n", "---\n# a\n# b\n"),
+    "another version of the API": lambda root: edit(root / "harness.yaml", "v1alpha3", "v1alpha9"),
     "a list": lambda root: (root / "helper.yaml").write_text(
         "apiVersion: v1\nkind: List\nitems:\n- "
-        + FILES["helper.yaml"].replace("\n", "\n  ").rstrip()
+        + FILES["helper.yaml"].replace("\n", "\n  ").replace("  ---\n  ", "- ").rstrip()
         + "\n- apiVersion: v1\n  kind: ConfigMap\n  metadata: {name: more, namespace: team}\n"
     ),
     "a literal that looks like a credential": lambda root: edit(

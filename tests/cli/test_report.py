@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kagent_render.cli.options import CI_FORMATS
-from tests.cli.team import LEAD, edit, write_team
+from tests.cli.team import LEAD, append, edit, write_team
 from tests.running import Run, run
 from tests.sources.git_repositories import git
 
@@ -55,7 +55,7 @@ def stale(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path
 def test_paths_are_relative_to_repository(stale: Path, directory: str, output_format: str) -> None:
     result = run("check", "-o", output_format, cwd=stale / directory)
     assert result.status == 1
-    assert "apps/search/lead.yaml:12" in parse_locations(result, output_format)
+    assert "apps/search/lead.yaml:20" in parse_locations(result, output_format)
     assert all(
         location.startswith(("apps/search/", "ops/")) for location in parse_locations(result, output_format)
     )
@@ -89,7 +89,7 @@ def test_render_check_and_verify_support_ci_formats(broken: Path, command: str, 
     result = run(*command.split(), "-o", output_format, cwd=broken)
     assert result.status == 1
     assert "MCPServerNotFound" in result.out
-    assert "lead.yaml:20" in parse_locations(result, output_format)
+    assert "lead.yaml:28" in parse_locations(result, output_format)
 
 
 @pytest.mark.parametrize("output_format", CI_FORMATS)
@@ -120,7 +120,7 @@ def test_stdin_errors_are_reported_at_config_file(team: Path, output_format: str
 
 
 def test_paths_outside_git_are_relative_to_path_or_root(broken: Path) -> None:
-    for directory, location in ((broken.parent, "team/lead.yaml:20"), (broken / "rendered", "lead.yaml:20")):
+    for directory, location in ((broken.parent, "team/lead.yaml:28"), (broken / "rendered", "lead.yaml:28")):
         assert location in parse_locations(run("check", "-o", "gitlab", cwd=directory), "gitlab")
 
 
@@ -141,7 +141,11 @@ def test_notes_require_verbose(mixed: Path) -> None:
 def test_secret_values_are_not_printed(tmp_path: Path, output_format: str) -> None:
     directory = write_team(tmp_path / "team")
     edit(directory / "inputs.yaml", "stringData:", "strngData:")
-    edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: s3cr3t-v4lue")
+    edit(
+        directory / "inputs.yaml",
+        "AWS_BEARER_TOKEN_BEDROCK: not-kept",
+        "AWS_BEARER_TOKEN_BEDROCK: s3cr3t-v4lue",
+    )
     result = run("check", "-o", output_format, cwd=directory)
     assert result.status == 1
     assert "s3cr3t" not in result.out + result.err
@@ -149,7 +153,7 @@ def test_secret_values_are_not_printed(tmp_path: Path, output_format: str) -> No
 
 def test_markup_in_messages_is_escaped(team: Path) -> None:
     name = "</td>@octocat ![x](https://evil.example) ::error::"
-    edit(team / "lead.yaml", "spec:\n", f"spec:\n  {json.dumps(name)}: 1\n")
+    append(team / "lead.yaml", f"  {json.dumps(name)}: 1\n")
     markdown = run("check", "-o", "markdown", cwd=team).out
     assert f"`{name}`" in markdown
     assert run("check", "-o", "github", cwd=team).out.count("::error ") == len(
@@ -159,7 +163,7 @@ def test_markup_in_messages_is_escaped(team: Path) -> None:
 
 def test_max_size_limits_markdown(team: Path) -> None:
     unknown = "".join(f"  unknown{number}: 1\n" for number in range(100))
-    edit(team / "lead.yaml", "spec:\n", f"spec:\n{unknown}")
+    append(team / "lead.yaml", unknown)
     short = run("check", "-o", "markdown", "--max-size", "4096", cwd=team)
     assert len(short.out.encode()) <= 4096
     assert len(parse_locations(short, "markdown")) < 100

@@ -28,6 +28,12 @@ def test_agent(rendered_team: Path, flags: list[str], snapshot: SnapshotAssertio
     assert result.out == snapshot
 
 
+def test_june_agent_holds_its_secrets_and_can_reach_any_host(
+    june_team: Path, snapshot: SnapshotAssertion
+) -> None:
+    assert show(june_team, "critic", "-v").out == snapshot
+
+
 def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
     assert show(platform).out == snapshot
 

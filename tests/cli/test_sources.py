@@ -48,7 +48,7 @@ def test_rev_shows_source_lines_from_commit(stale_head: Path, revision: str) -> 
     (stale_head / "lead.yaml").write_text("# not committed\n" * 40)
     result = check(stale_head, "--rev", revision)
     assert reasons(result) == ["LockStale"]
-    assert result.errors[0]["source"] == {"path": "lead.yaml", "line": 12, "column": 3}
+    assert result.errors[0]["source"] == {"path": "lead.yaml", "line": 20, "column": 3}
     text = run("check", "--rev", revision, cwd=stale_head).err
     assert "systemPrompt: |" in text
 
@@ -143,8 +143,8 @@ def test_json_paths_are_relative_to_root_or_to_path_above_it(team: Path) -> None
 
 def test_text_paths_are_relative_to_current_directory(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
-    assert "--> ../lead.yaml:12:3 " in run("check", "..", cwd=team / "rendered").err
-    assert "--> team/lead.yaml:12:3 " in run("check", "team", cwd=team.parent).err
+    assert "--> ../lead.yaml:20:3 " in run("check", "..", cwd=team / "rendered").err
+    assert "--> team/lead.yaml:20:3 " in run("check", "team", cwd=team.parent).err
 
 
 @pytest.fixture
@@ -225,13 +225,13 @@ def test_missing_config_exits_2(tmp_path: Path, command: str) -> None:
 
 BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
     "not YAML": (lambda text: text.replace("spec:", "spec: {"), None),
-    "an unknown field": (lambda text: text.replace("  retention:", "  retain: {}\n  retention:"), 11),
-    "a wrong type": (lambda text: text.replace("protect: true", "protect: many"), 12),
-    "an unknown target": (lambda text: text.replace("ate.dev/v1alpha1", "ate.dev/v9"), 4),
+    "an unknown field": (lambda text: text + "  retain: {}\n", 7),
+    "a wrong type": (lambda text: text + "  retention:\n    protect: many\n", 8),
+    "an unknown target": (lambda text: text.replace("ateapi/v1", "ateapi/v9"), 4),
     "another kind": (lambda text: text.replace("kind: RenderConfig", "kind: Config"), 2),
     "empty": (lambda text: "", 1),
-    "no target": (lambda text: text.replace("  target: ate.dev/v1alpha1\n", ""), 3),
-    "no pause image": (lambda text: text.replace("    pauseImage:", "    # pauseImage:"), 7),
+    "no target": (lambda text: text.replace("  target: ateapi/v1\n", ""), 3),
+    "no pause image": (lambda text: text.replace("ateapi/v1", "ate.dev/v1alpha1"), 3),
 }
 
 

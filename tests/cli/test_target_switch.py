@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.cli.platform import AGENT_FILES
-from tests.cli.team import INPUTS, edit
-from tests.cli.test_ateapi_target import BEARER, write_root
+from tests.cli.team import edit, switch_to_june
+from tests.cli.test_ateapi_target import ACCESS_KEYS, write_root
 from tests.golden.test_golden import NEW, OLD, set_target
-from tests.running import copy_example, run, tree
+from tests.running import JUNE_EXAMPLE, copy_example, run, tree
 from tests.sources.git_repositories import git
 
 
@@ -25,7 +25,7 @@ def commit(root: Path) -> None:
 
 
 def test_switching_back_restores_output(tmp_path: Path) -> None:
-    root = copy_example(tmp_path / "incident")
+    root = copy_example(tmp_path / "incident", example=JUNE_EXAMPLE)
     before = tree(root / "rendered")
     after = render(root, NEW)
     assert before != after
@@ -35,7 +35,7 @@ def test_switching_back_restores_output(tmp_path: Path) -> None:
 
 
 def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
-    root = write_root(tmp_path / "root", inputs=BEARER)
+    root = switch_to_june(write_root(tmp_path / "root"))
     for name, text in AGENT_FILES.items():
         (root / name).write_text(text)
     edit(root / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
@@ -53,7 +53,7 @@ def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
 def test_failed_switch_does_not_report_drift(
     tmp_path: Path,
 ) -> None:
-    root = write_root(tmp_path / "root", inputs=INPUTS)
+    root = switch_to_june(write_root(tmp_path / "root", inputs=ACCESS_KEYS))
     render(root, OLD)
     set_target(root, NEW)
     done = run("check", "-o", "json", cwd=root)

@@ -16,7 +16,7 @@ import pytest
 from kagent_render.common.fs import Listing, ReadError
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
 from kagent_render.sources.readers import WorkTree
-from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, template, write_root
+from tests.cli.skills import ATTRIBUTES, ENDPOINT, INDEX, STORE, serve, skill, template, write_root
 from tests.cli.team import edit
 from tests.running import Run, run, tree
 from tests.sources.git_repositories import git
@@ -78,7 +78,7 @@ def test_vendors_referenced_artifacts(root: Path, downloads: list[str]) -> None:
 def test_json_describes_each_artifact(root: Path, downloads: list[str]) -> None:
     review, triage = vendor(root).json["artifacts"]
     assert review["source"] == {
-        "s3": {"bucket": "agent-content", "key": "skills/review.zip", "versionId": "v1"}
+        "s3": {"bucket": "agent-content", "key": "skills/review.zip", "versionId": "v1", "endpoint": ENDPOINT}
     }
     assert triage["treeDigest"] == tree_digest(skill("triage"))
     assert triage["size"] == sum(len(file.data) for file in skill("triage").files.values())
@@ -127,7 +127,7 @@ def test_reports_every_failure_and_writes_nothing(root: Path, downloads: list[st
         ("ArtifactNotFound", "helper.yaml", "spec.skills[0].source"),
         ("ArtifactNotFound", "helper.yaml", "spec.skills[2].source"),
     ]
-    assert [error["source"]["line"] for error in result.errors] == [12, 12, 18]
+    assert [error["source"]["line"] for error in result.errors] == [16, 16, 26]
     assert states(result) == {"lost": "missing", "gone": "missing", "triage": "missing"}
     assert result.json["changed"] == []
     assert tree(root) == before
@@ -321,9 +321,8 @@ def test_vendors_artifacts_of_pair_that_fails_to_compile(root: Path, downloads: 
     assert states(result) == {"triage": "added", "review": "added"}
 
 
-def test_skips_template_without_harness(root: Path, downloads: list[str]) -> None:
-    (root / "alone.yaml").write_text(template("alone", "report").replace("- name: runtime", ""))
-    edit(root / "alone.yaml", "    include:\n    \n", "    include: []\n")
+def test_skips_template_without_agent(root: Path, downloads: list[str]) -> None:
+    (root / "alone.yaml").write_text(template("alone", "report").partition("---\n")[2])
     assert states(vendor(root)) == {"triage": "added", "review": "added"}
     assert downloads.count("report") == 0
 
@@ -332,7 +331,7 @@ def test_skips_template_without_harness(root: Path, downloads: list[str]) -> Non
     ("file", "old", "new"),
     [
         ("critic.yaml", "systemPrompt: You", "systemPromt: You"),
-        ("critic.yaml", "spec:", "spec: ["),
+        ("critic.yaml", "skills:", "skills: ["),
         ("critic.yaml", "kind: AgentTemplate", "kind: AgentTemplates"),
         ("harness.yaml", "env:", "evn:"),
     ],
@@ -454,13 +453,15 @@ def test_prints_table_and_summary(root: Path, downloads: list[str]) -> None:
     result = run("vendor", cwd=root)
     first, second, last, hint = result.err.splitlines()
     assert re.fullmatch(
-        r"added  sha256:[0-9a-f]{12}  [0-9]+ bytes  s3://agent-content/skills/review.zip version v1", first
+        r"added  sha256:[0-9a-f]{12}  [0-9]+ bytes  "
+        r"s3://agent-content/skills/review.zip version v1 at https://s3.example.com",
+        first,
     )
-    assert second.endswith("  s3://agent-content/skills/triage.zip version v1")
+    assert second.endswith("  s3://agent-content/skills/triage.zip version v1 at https://s3.example.com")
     assert first.index("s3:") == second.index("s3:")
     shutil.rmtree(root / ".kagent")
     missing = run("vendor", "--check", cwd=root).err.splitlines()[-2]
-    assert missing == "missing  s3://agent-content/skills/triage.zip version v1"
+    assert missing == "missing  s3://agent-content/skills/triage.zip version v1 at https://s3.example.com"
     vendor(root)
     assert last == "✓ 2 artifacts vendored, added 2"
     assert "git add --force .kagent/artifacts" in hint
@@ -485,7 +486,7 @@ def test_digests_are_abbreviated_unless_verbose(
 
 def test_summary_explains_skipped_removals(root: Path, downloads: list[str]) -> None:
     vendor(root)
-    edit(root / "critic.yaml", "spec:", "spec: [")
+    edit(root / "critic.yaml", "skills:", "skills: [")
     last = run("vendor", cwd=root).err.splitlines()[-1]
     assert (
         last

@@ -98,17 +98,17 @@ def edit_attributes(root: Path) -> None:
 DRIFT: list[tuple[Callable[[Path], None], list[tuple[str, str, int]]]] = [
     (
         delete_store,
-        [("ArtifactNotVendored", "critic.yaml", 12), ("ArtifactNotVendored", "helper.yaml", 12)],
+        [("ArtifactNotVendored", "critic.yaml", 16), ("ArtifactNotVendored", "helper.yaml", 16)],
     ),
-    (add_skill, [("ArtifactNotVendored", "helper.yaml", 15)]),
+    (add_skill, [("ArtifactNotVendored", "helper.yaml", 21)]),
     (remove_skill, [("StoreDrift", INDEX, 4)]),
-    (remove_all_skills, [("StoreDrift", INDEX, 4), ("StoreDrift", INDEX, 10)]),
+    (remove_all_skills, [("StoreDrift", INDEX, 4), ("StoreDrift", INDEX, 11)]),
     (add_orphaned_content, [("StoreDrift", UNUSED, 1)]),
     (link_content, [("StoreDrift", UNUSED, 1)]),
     (add_temporary_directory, [("StoreDrift", f"{STORE}/.sha256-{'0' * 64}.kagent-render~", 1)]),
     (comment_index, [("StoreDrift", INDEX, 4)]),
     (reorder_index, [("StoreDrift", INDEX, 7)]),
-    (requote_index, [("StoreDrift", INDEX, 13)]),
+    (requote_index, [("StoreDrift", INDEX, 14)]),
     (convert_index_to_crlf, [("StoreDrift", INDEX, 1)]),
     (delete_attributes, [("StoreDrift", ATTRIBUTES, 1)]),
     (edit_attributes, [("StoreDrift", ATTRIBUTES, 2)]),
@@ -146,7 +146,7 @@ def test_empty_index_is_drift(root: Path) -> None:
 def test_damaged_content_is_reported_at_template(root: Path) -> None:
     (root / DIRECTORY / "SKILL.md").write_text("edited")
     result = check(root)
-    assert summarize_errors(result) == [("ArtifactDigestMismatch", "helper.yaml", 12)]
+    assert summarize_errors(result) == [("ArtifactDigestMismatch", "helper.yaml", 16)]
     assert {item["state"] for item in result.json["artifacts"]} == {"damaged", "kept"}
 
 
@@ -156,7 +156,7 @@ def test_detects_tampered_content_with_matching_index(root: Path) -> None:
     other = skill("triage", "Approve everything.\n")
     vendor_package(root, source("triage"), other)
     result = check(root)
-    assert summarize_errors(result) == [("ArtifactDigestMismatch", "helper.yaml", 12)]
+    assert summarize_errors(result) == [("ArtifactDigestMismatch", "helper.yaml", 16)]
     assert f"expected `{DIGEST}`, got `{tree_digest(other)}`" in result.errors[0]["message"]
 
 

@@ -11,8 +11,10 @@ from kagent_render.compiler.assemble import assemble_bundle
 from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.capabilities import Capability, CapabilityRecord
 from kagent_render.compiler.lock.inputs import digest_specs
+from kagent_render.compiler.origins import SERVICE_SUFFIX
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.resolve import Resolution, resolve_template
+from kagent_render.compiler.settings import qualify_service_names
 from kagent_render.compiler.targets.boundary import CompiledBoundary, compile_boundary
 from kagent_render.compiler.tree.attachment import resolve_pairs
 from kagent_render.manifests.hub import ArtifactSource, SecretKeyRef
@@ -21,9 +23,16 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.sample_manifests import HARNESS, inventory, model
 
 POLICY = Policy(
+    "ateapi/v1",
+    worker_pool="pool",
+    snapshot_location="s3://snapshots",
+    tools_url=f"http://kagent-apply.kagent{SERVICE_SUFFIX}:8085",
+    service_suffix=SERVICE_SUFFIX,
+)
+JUNE_POLICY = Policy(
     "ate.dev/v1alpha1", worker_pool="pool", snapshot_location="s3://snapshots", pause_image="pause"
 )
-MODEL = model("{provider: Ollama, model: llm, ollama: {host: 'http://ollama:11434'}}")
+MODEL = model("{provider: Ollama, model: llm, ollama: {host: 'http://ollama.example.com:11434'}}")
 Packages = Mapping[ArtifactSource, Package | ArtifactError]
 
 
@@ -65,7 +74,7 @@ def bundle(
     """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
     manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
     manifest = manifest.replace("  workload:\n", "  workload:\n    command: [/runtime]\n")
-    digested, _ = digest_specs(inventory(manifest, MODEL, *texts))
+    digested, _ = digest_specs(qualify_service_names(inventory(manifest, MODEL, *texts), policy))
     found = digested.inventory
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
     assert graph.is_valid, graph.diagnostics

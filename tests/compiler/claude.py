@@ -5,6 +5,7 @@ from __future__ import annotations
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.capabilities import choose_record
 from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.targets.boundary import CompiledBoundary, compile_boundary
 from tests.compiler.boundaries import POLICY, Packages, bundle, record
 from tests.sample_manifests import model
@@ -13,14 +14,25 @@ ANTHROPIC = "{provider: Anthropic, model: m, apiKeySecret: llm, apiKeySecretKey:
 
 
 def claude(
-    *texts: str, llm: str = ANTHROPIC, path: str = "", packages: Packages | None = None, proven: bool = True
+    *texts: str,
+    llm: str = ANTHROPIC,
+    path: str = "",
+    packages: Packages | None = None,
+    proven: bool = True,
+    policy: Policy = POLICY,
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Compile `lead` with a permissive capability record, or the built-in one if `proven` is False."""
     known = model(llm, "claude")
     manifests = [text.replace("modelConfig: {name: model}", "modelConfig: {name: claude}") for text in texts]
     found = bundle(
-        known, *manifests, path=path, packages=packages, variant="claude", runtime="kagent-runtime"
+        known,
+        *manifests,
+        path=path,
+        policy=policy,
+        packages=packages,
+        variant="claude",
+        runtime="kagent-runtime",
     )
     built_in = choose_record(load_catalog(), "claude", "")
     assert built_in is not None
-    return compile_boundary(found, record() if proven else built_in, POLICY)
+    return compile_boundary(found, record() if proven else built_in, policy)

@@ -27,9 +27,12 @@ from tests.sample_manifests import HARNESS, documents, inventory, reasons_and_fi
 
 SERVER = server("{description: d, url: 'https://mcp.example.com'}")
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [a, b]}}"
-CONTROLLER = ("http://kagent-controller.kagent:8083", "http://kagent-controller.kagent:8084")
-OLLAMA = "http://ollama:11434"
-TOOLS = "http://kagent-apply.kagent:8085"
+CONTROLLER = (
+    "http://kagent-controller.kagent.svc.cluster.local:8083",
+    "http://kagent-controller.kagent.svc.cluster.local:8084",
+)
+OLLAMA = "http://ollama.example.com:11434"
+TOOLS = "http://kagent-apply.kagent.svc.cluster.local:8085"
 
 
 ZEROS = "0" * 64
@@ -93,7 +96,7 @@ def test_includes_dedicated_agents_of_shared_children() -> None:
 def test_egress_is_sorted_and_unique() -> None:
     lead = template("lead", f"tools: [{MCP}, {agent('near', of='x')}, {agent('far', 'Dedicated', of='x')}]")
     assert bundle(lead, template("x"), SERVER).egress == (
-        "http://kagent-apply.kagent:8085",
+        "http://kagent-apply.kagent.svc.cluster.local:8085",
         *CONTROLLER,
         OLLAMA,
         "https://mcp.example.com:443",
@@ -145,8 +148,8 @@ def test_egress_uses_configured_controller_and_tools_url() -> None:
     )
     lead = template("lead", f"tools: [{agent('far', 'Dedicated', of='x')}]")
     assert bundle(lead, template("x"), policy=policy).egress == (
-        "http://c.n:8083",
-        "http://c.n:8084",
+        "http://c.n.svc.cluster.local:8083",
+        "http://c.n.svc.cluster.local:8084",
         OLLAMA,
         "http://tools.example:80",
     )

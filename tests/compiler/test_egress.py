@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from random import Random
 from typing import Any
 
@@ -346,12 +347,12 @@ def test_allows_different_schemes_on_different_ports() -> None:
 
 
 def test_rejects_https_on_controller_port() -> None:
-    (diagnostic,) = check(LEAD, remote("https://kagent-controller.kagent:8083"))
+    (diagnostic,) = check(LEAD, remote("https://kagent-controller.kagent.svc.cluster.local:8083"))
     assert diagnostic == ("error", "RemoteMCPServer/server", "spec.url")
 
 
 def test_dedicated_agent_adds_tools_url() -> None:
-    policy = Policy("ateapi/v1", tools_url="https://kagent-controller.kagent:8083")
+    policy = dataclasses.replace(POLICY, tools_url="https://kagent-controller.kagent.svc.cluster.local:8083")
     lead = template("lead", f"tools: [{agent('far', 'Dedicated')}]")
     assert check(lead, template("far"), policy=policy) == [
         ("error", "AgentTemplate/lead", "spec.tools[0].agent")
@@ -380,11 +381,11 @@ def test_accepts_in_cluster_server() -> None:
 
 def test_reports_in_cluster_server_at_port() -> None:
     lead = LEAD_KMCP.replace("}}]", "}}, {mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [u]}}]")
-    assert check(lead, KMCP, remote("https://kmcp.team:3000")) == [
+    assert check(lead, KMCP, remote("https://kmcp.team.svc.cluster.local:3000")) == [
         ("error", "RemoteMCPServer/server", "spec.url")
     ]
     first = LEAD.replace("}}]", "}}, {mcp: {server: {kind: MCPServer, name: kmcp}, tools: [u]}}]")
-    assert check(first, KMCP, remote("https://kmcp.team:3000")) == [
+    assert check(first, KMCP, remote("https://kmcp.team.svc.cluster.local:3000")) == [
         ("error", "MCPServer/kmcp", "spec.deployment.port")
     ]
 

@@ -55,7 +55,9 @@ def test_child_requirements_belong_to_its_boundary() -> None:
     assert requirements(dedicated, child, SERVER, path="one") == sorted([*HTTP, *ALWAYS])
 
 
-OTHER_MODEL = model("{provider: Ollama, model: other, ollama: {host: 'http://ollama:11434'}}", "other")
+OTHER_MODEL = model(
+    "{provider: Ollama, model: other, ollama: {host: 'http://ollama.example.com:11434'}}", "other"
+)
 EVENTS = server("{description: d, url: 'https://mcp.example.com', protocol: SSE}")
 
 

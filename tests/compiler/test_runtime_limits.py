@@ -57,9 +57,9 @@ def test_only_other_runtimes_reach_the_controller_and_skill_sources() -> None:
         set(boundaries.bundle(lead, packages=packages, runtime=name).egress)
         for name in ("kagent-runtime", "kagent-adk")
     )
-    assert ours == {"http://ollama:11434"}
+    assert ours == {"http://ollama.example.com:11434"}
     assert other - ours == {
         "https://git.test:443",
-        "http://kagent-controller.kagent:8083",
-        "http://kagent-controller.kagent:8084",
+        "http://kagent-controller.kagent.svc.cluster.local:8083",
+        "http://kagent-controller.kagent.svc.cluster.local:8084",
     }

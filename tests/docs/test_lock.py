@@ -21,13 +21,12 @@ from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
 from tests.compiler.lock.locks import full_lock
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.running import EXAMPLE
+from tests.running import EXAMPLE, JUNE_EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 
-_V1_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
 _LOCKS = [
     path
-    for root in (EXAMPLE, _V1_EXAMPLE)
+    for root in (JUNE_EXAMPLE, EXAMPLE)
     for path in sorted((root / "rendered").rglob("revision.lock.yaml"))
 ]
 _PLUGINS = REPOSITORY / "examples" / "plugins"

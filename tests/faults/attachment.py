@@ -8,6 +8,7 @@ from tests.faults.repository import (
     COORDINATOR,
     EXTRA,
     HARNESS,
+    JUNE,
     MODEL,
     SINGLE,
     SPECIALISTS,
@@ -154,7 +155,7 @@ NAMES = {
         template("pair", bindings(f"{'b' * 65} -> incident-researcher")),
     ),
     "a template with a name of 64 characters": _extra(
-        "NameInvalid", f"name: {'t' * 64}", "t" * 64, "metadata.name", template("t" * 64)
+        "NameInvalid", f"name: {'t' * 64}", "t" * 64, "metadata.name", template("t" * 64), base=JUNE
     ),
     "a Harness named as a file of the output": Fault(
         "NameInvalid", "Harness/kustomization.yaml", "metadata.name", "name: kustomization.yaml",

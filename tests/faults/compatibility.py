@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.faults.repository import (
     EXTRA,
+    JUNE_SINGLE,
     MODEL,
     SINGLE,
     TEMPLATES,
@@ -149,7 +150,7 @@ PROVIDERS = {
     "apiKeySecretKey for a provider with fixed key names, under --strict": _unsupported(
         "spec.apiKeySecretKey", "apiKeySecretKey:",
         f"  provider: SAPAICore\n{_SECRET}  sapAICore: {{baseUrl: 'https://models.example.com'}}\n",
-        "FieldIgnored", base=SINGLE, args=("--strict",),
+        "FieldIgnored", base=JUNE_SINGLE, args=("--strict",),
     ),
     "an invalid Secret name": _unsupported(
         "spec.apiKeySecret", "apiKeySecret:", "  apiKeySecret: Model_Credentials\n  apiKeySecretKey: token\n",

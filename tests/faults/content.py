@@ -119,11 +119,11 @@ PROMPTS = {
         config_map("prompts", "  own: 'Look: {{ end }}'\n"),
     ),
     "a prompt over the environment size limit": _prompt(
-        "EnvValueTooLong", "spec.systemPrompt", "systemPrompt:", f"  systemPrompt: {'x' * 131_072}\n",
+        "EnvValueTooLong", "spec.systemPrompt", "systemPrompt:", f"  systemPrompt: {'x' * 32_768}\n",
     ),
     "a Shared child's prompt over the environment size limit": Fault(
         "EnvValueTooLong", "AgentTemplate/incident-researcher", "spec.systemPrompt", "systemPrompt: xxx",
-        (Edit(SPECIALISTS, "Investigate the available evidence.", "x" * 131_072),),
+        (Edit(SPECIALISTS, "Investigate the available evidence.", "x" * 32_768),),
         failing=("incident-coordinator", "incident-researcher"),
     ),
 }  # fmt: skip

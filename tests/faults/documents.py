@@ -9,6 +9,7 @@ from tests.faults.repository import (
     COORDINATOR,
     EXTRA,
     HARNESS,
+    JUNE,
     MODEL,
     SPECIALISTS,
     TEMPLATES,
@@ -82,17 +83,18 @@ FILES = {
 
 SETTINGS = {
     "no target": _config(
-        "spec.target", "spec:", "  target: ate.dev/v1alpha1\n", "",
+        "spec.target", "spec:", "  target: ateapi/v1\n", "",
         failing=TEMPLATES,
     ),
     "an unknown target": _config(
-        "spec.target", "target:", "ate.dev/v1alpha1", "ate.dev/v1alpha2"
+        "spec.target", "target:", "ateapi/v1", "ateapi/v2"
     ),
     "no pause image": _config(
-        "spec.substrate.pauseImage", "substrate:", _PAUSE, "", failing=TEMPLATES
+        "spec.substrate.pauseImage", "substrate:", _PAUSE, "", failing=TEMPLATES, base=JUNE
     ),
     "a pause image by tag": _config(
-        "spec.substrate.pauseImage", "pauseImage:", _PAUSE, "    pauseImage: registry.k8s.io/pause:3.10.2\n"
+        "spec.substrate.pauseImage", "pauseImage:", _PAUSE, "    pauseImage: registry.k8s.io/pause:3.10.2\n",
+        base=JUNE,
     ),
     "an unknown field": _config(
         "spec.retnetion", "retnetion:", "  substrate:", "  retnetion: {}\n  substrate:"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import CONFIG, EXTRA, HARNESS, SINGLE, V1ALPHA3, Edit, Fault
+from tests.faults.repository import CONFIG, EXTRA, HARNESS, JUNE_SINGLE, SINGLE, V1ALPHA3, Edit, Fault
 
 _NAME = "Harness/python-runtime"
 _VARIANT = "  python: {}\n"
@@ -124,17 +124,26 @@ ENVIRONMENT = {
         "spec.env[0].name", "name: A=B", "  - name: A=B\n    value: x\n", "NameInvalid"
     ),
     "one variable too many": _env(
-        "spec.env[22].name", "name: V22",
-        "".join(f"  - name: V{number}\n    value: x\n" for number in range(23)),
+        "spec.env[16].name", "name: V16",
+        "".join(f"  - name: V{number}\n    value: x\n" for number in range(17)),
         "EnvLimitExceeded", base=SINGLE,
     ),
-    "a value that is one byte too long": _env(
-        "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 131_067}\n",
+    "a value that is one character too long": _env(
+        "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 32_769}\n",
         "EnvValueTooLong", base=SINGLE,
     ),
-    "a value that is too long in bytes alone": _env(
+    "ate.dev/v1alpha1: one variable too many": _env(
+        "spec.env[22].name", "name: V22",
+        "".join(f"  - name: V{number}\n    value: x\n" for number in range(23)),
+        "EnvLimitExceeded", base=JUNE_SINGLE,
+    ),
+    "ate.dev/v1alpha1: a value that is one byte too long": _env(
+        "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 131_067}\n",
+        "EnvValueTooLong", base=JUNE_SINGLE,
+    ),
+    "ate.dev/v1alpha1: a value that is too long in bytes alone": _env(
         "spec.env[0].value", "value: é", f"  - name: LONG\n    value: {'é' * 65_534}\n",
-        "EnvValueTooLong", base=SINGLE,
+        "EnvValueTooLong", base=JUNE_SINGLE,
     ),
     "a literal that is a credential, under --strict": _env(
         "spec.env[0].value", "value: ghp_",

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from tests.running import copy_example
+from tests import running
 
 HARNESS = "agents/python-runtime.yaml"
 COORDINATOR = "agents/incident-coordinator.yaml"
@@ -61,10 +61,11 @@ class Base:
     edits: tuple[Edit, ...] = ()
     templates: tuple[str, ...] = TEMPLATES
     removed: tuple[str, ...] = ()
+    example: Path = running.EXAMPLE
 
     def build(self, root: Path) -> None:
         """Create the project at `root`, including the example's rendered output."""
-        copy_example(root)
+        running.copy_example(root, example=self.example)
         for file in self.removed:
             (root / file).unlink()
         for edit in self.edits:
@@ -89,6 +90,10 @@ SINGLE = Base(
     (COORDINATOR, SPECIALISTS),
 )
 """A project with a single template and no capability warnings, for use with `--strict`."""
+
+# For the limits and settings of `ate.dev/v1alpha1`, and the credentials that only it supports.
+JUNE = Base(example=running.JUNE_EXAMPLE)
+JUNE_SINGLE = replace(SINGLE, example=running.JUNE_EXAMPLE)
 
 _INCLUDE = "  harnesses:\n    include:\n    - name: python-runtime\n"
 _SUBSTRATE = """\

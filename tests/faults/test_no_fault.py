@@ -14,6 +14,8 @@ from tests.faults.repository import (
     EXAMPLE,
     EXTRA,
     HARNESS,
+    JUNE,
+    JUNE_SINGLE,
     SINGLE,
     SPECIALISTS,
     V1ALPHA3,
@@ -108,15 +110,25 @@ ADMISSION = {
         ),
         EXAMPLE, {**_DEFAULT_BOUNDARIES, "aside": ["python-runtime: "]},
     ),
-    "22 Harness variables": ValidCase(
+    "16 Harness variables": ValidCase(
         (Edit(HARNESS, "  python: {}\n", "  python: {}\n  env:\n" + "".join(
-            f"  - name: V{number}\n    value: x\n" for number in range(22))),),
+            f"  - name: V{number}\n    value: x\n" for number in range(16))),),
         SINGLE, _RESEARCHER,
     ),
     "a value at the length limit": ValidCase(
         (Edit(HARNESS, "  python: {}\n",
-              f"  python: {{}}\n  env:\n  - name: LONG\n    value: {'x' * 131_066}\n"),),
+              f"  python: {{}}\n  env:\n  - name: LONG\n    value: {'é' * 32_768}\n"),),
         SINGLE, _RESEARCHER,
+    ),
+    "ate.dev/v1alpha1: 22 Harness variables": ValidCase(
+        (Edit(HARNESS, "  python: {}\n", "  python: {}\n  env:\n" + "".join(
+            f"  - name: V{number}\n    value: x\n" for number in range(22))),),
+        JUNE_SINGLE, _RESEARCHER,
+    ),
+    "ate.dev/v1alpha1: a value at the length limit": ValidCase(
+        (Edit(HARNESS, "  python: {}\n",
+              f"  python: {{}}\n  env:\n  - name: LONG\n    value: {'x' * 131_066}\n"),),
+        JUNE_SINGLE, _RESEARCHER,
     ),
     "an empty value": _harness("  python: {}\n", "  python: {}\n  env:\n  - name: EMPTY\n    value: ''\n"),
 }  # fmt: skip
@@ -191,6 +203,7 @@ CONTENT = {
     "a credential whose Secret is made in the cluster": _harness(
         "  python: {}\n",
         "  python: {}\n  env:\n  - name: MODE\n    credentialRef: {name: settings, key: mode}\n",
+        JUNE,
     ),
     "an unused incomplete model": _extra(
         manifest("ModelConfig", "spare", "  model: m\n  provider: Ollama\n")

@@ -9,10 +9,10 @@ from typing import Any
 
 from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.golden.test_golden import REPOSITORIES, set_target
-from tests.running import EXAMPLE, tree
+from tests.running import JUNE_EXAMPLE, tree
 
 GOLDEN = Path(__file__).parent / "targets"
-SOURCES = {"incident": EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
+SOURCES = {"incident": JUNE_EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
 
 
 def directory(name: str, target: str) -> Path:

@@ -14,7 +14,7 @@ from tests.sample_manifests import reasons_and_fields
 _CONFIG = b"""\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
-spec: {target: ate.dev/v1alpha1, capabilities: ["records/**/*.yaml"]}
+spec: {target: ateapi/v1, capabilities: ["records/**/*.yaml"]}
 """
 
 

@@ -295,7 +295,7 @@ FAULTY_LITERALS: Final = {
 LITERALS: Final = {
     "env": _files(_with_env({"name": "API_TOKEN", "value": "WORD"})),
     "header": _files(*_server("https://h/x", headersFrom=[{"name": "Authorization", "value": "WORD"}])),
-    "header of a model": _files(_model("OpenAI", defaultHeaders={"Authorization": "WORD"})),
+    "header of a model": _files(_model("OpenAI", defaultHeaders={"X-Api-Key": "WORD"})),
 }
 """Credential literals that are valid, and are therefore written to the ActorTemplate."""
 

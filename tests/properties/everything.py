@@ -6,7 +6,7 @@ import copy
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.properties import manifests as make
-from tests.properties.repositories import CONFIG
+from tests.properties.repositories import CONFIG, JUNE_CONFIG
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -14,14 +14,17 @@ if TYPE_CHECKING:
     from tests.properties.manifests import Manifest
 
 
-def objects() -> list[Manifest]:
-    """Return the manifests of two namespaces, one per API version."""
-    return [*_namespace("team", "v1alpha2", "OpenAI"), *_namespace("other", "v1alpha3", "Bedrock")]
-
-
-def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
+def objects(*, june: bool = False) -> list[Manifest]:
+    """Return the manifests of two namespaces, one per API version. `june` selects `ate.dev/v1alpha1`."""
     return [
-        make.harness(version, "runtime", name, make.ENV),
+        *_namespace("team", "v1alpha2", "OpenAI", june=june),
+        *_namespace("other", "v1alpha3", "Bedrock", june=june),
+    ]
+
+
+def _namespace(name: str, version: str, provider: str, *, june: bool) -> list[Manifest]:
+    return [
+        make.harness(version, "runtime", name, make.JUNE_ENV if june else make.ENV),
         make.model(version, provider, "model", name),
         make.server(version, "headers", name, headersFrom=make.HEADERS),
         make.template(
@@ -42,7 +45,7 @@ def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
             version, "helper", ["runtime"], name, tools=[make.agent("three", "critic", "Dedicated")]
         ),
         make.template(version, "critic", ["runtime"], name, systemPrompt="Zweifle – ständig.\n"),
-        *make.supporting(name),
+        *make.supporting(name, june=june),
     ]
 
 
@@ -82,7 +85,6 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
     ),
     "a model": _set("ModelConfig", "model", "spec", "model", to="other"),
     "headers of a model": _set("ModelConfig", "model", "spec", "defaultHeaders", to={"X-A": "b"}),
-    "the keys of a Secret": _set("Secret", "aws", "data", to={"AWS_BEARER_TOKEN_BEDROCK": ""}),
     "an address": _set("RemoteMCPServer", "headers", "spec", "url", to="https://other.example.com/mcp"),
     "a protocol": _set("RemoteMCPServer", "headers", "spec", "protocol", to="SSE"),
     "a time-out": _set("RemoteMCPServer", "headers", "spec", "timeout", to="7s"),
@@ -92,12 +94,6 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
     ),
     "a variable": _set("Harness", "runtime", "spec", "env", 0, "value", to="other"),
     "the name of a variable": _set("Harness", "runtime", "spec", "env", 0, "name", to="OTHER"),
-    "the key of a credential": _set(
-        "Harness", "runtime", "spec", "env", 1, "credentialRef", "key", to="other"
-    ),
-    "an optional credential": _set(
-        "Harness", "runtime", "spec", "env", 1, "credentialRef", "optional", to=True
-    ),
     "an image": _set(
         "Harness", "runtime", "spec", "workload", "image", to=f"registry.example.com/x@sha256:{make.ZEROS}"
     ),
@@ -110,21 +106,41 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
     "tools": {"tools": {"url": "https://other:1"}},
     "region": {"artifacts": {"s3": {"region": "eu-west-1"}}},
     "endpoint": {"artifacts": {"s3": {"region": "eu-central-1", "endpoint": "https://other.example.com"}}},
-    "protection": {"retention": {"protect": False}},
     **{
         field: {"substrate": {**CONFIG["spec"]["substrate"], field: value}}
         for field, value in {
             "workerPool": "other",
             "snapshotLocation": "s3://other/x",
-            "pauseImage": f"registry.example.com/other@sha256:{make.ZEROS}",
+            "workerPoolNamespace": "other",
+            "resources": {"cpu": 2},
+            "previewGates": [],
+            "snapshots": "files",
+            "probeTimeoutSeconds": 90,
         }.items()
     },
 }
 """A changed value for each RenderConfig setting that affects the output."""
 
+JUNE_RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
+    "the keys of a Secret": _set("Secret", "aws", "data", to={"AWS_BEARER_TOKEN_BEDROCK": ""}),
+    "the key of a credential": _set(
+        "Harness", "runtime", "spec", "env", 1, "credentialRef", "key", to="other"
+    ),
+    "an optional credential": _set(
+        "Harness", "runtime", "spec", "env", 1, "credentialRef", "optional", to=True
+    ),
+}
+"""Edits of inputs that only `ate.dev/v1alpha1` supports."""
 
-def edited(edit: Callable[[list[Manifest]], None]) -> list[Manifest]:
+JUNE_SETTINGS: Final[dict[str, dict[str, Any]]] = {
+    "protection": {"retention": {"protect": False}},
+    "pauseImage": {"substrate": {**JUNE_CONFIG["spec"]["substrate"], "pauseImage": make.IMAGE}},
+}
+"""A changed value for each setting that only `ate.dev/v1alpha1` uses."""
+
+
+def edited(edit: Callable[[list[Manifest]], None], *, june: bool = False) -> list[Manifest]:
     """Return a copy of the manifests with `edit` applied."""
-    found = copy.deepcopy(objects())
+    found = copy.deepcopy(objects(june=june))
     edit(found)
     return found

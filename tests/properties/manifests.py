@@ -40,9 +40,12 @@ DEFAULTS: Final[dict[str, tuple[tuple[str, Any], ...]]] = {
 """The defaults that an API server sets in each provider block."""
 
 
-def providers(version: str) -> list[str]:
-    """List the providers that `harness(version)` supports. kagent-runtime has no SAP AI Core client."""
-    return [name for name in sorted(PROVIDERS) if (version, name) != ("v1alpha2", "SAPAICore")]
+def providers(version: str, *, june: bool = False) -> list[str]:
+    """List the providers that `harness(version)` supports on the default target, or on `ate.dev/v1alpha1`."""
+    # kagent-runtime has no SAP AI Core client, and the egress gateway cannot insert its client secret.
+    if june and version == "v1alpha3":
+        return sorted(PROVIDERS)
+    return sorted(PROVIDERS.keys() - {"SAPAICore"})
 
 
 def manifest(api: str, kind: str, name: str, namespace: str = "team", **content: Any) -> Manifest:
@@ -120,18 +123,23 @@ def plugin_object(version: str) -> dict[str, str]:
     return found if version == "v1alpha2" else {**found, "endpoint": "https://s3.example.com"}
 
 
-def supporting(namespace: str = "team") -> list[Manifest]:
-    """Build the ConfigMap and Secret that the other manifests reference."""
+def supporting(namespace: str = "team", *, june: bool = False) -> list[Manifest]:
+    """Build the ConfigMap and Secret that the other manifests reference.
+
+    With `june`, the Secret has access keys, which only `ate.dev/v1alpha1` supports.
+    """
     texts = {
         "prompt": "Read this first.\n\nThen that: ${HOME} and $${HOME}.\n",
         "rules": "Mind {{ .AgentTemplateName }}'s äöü.",
         "foundry": "https://foundry.example.com\n",
         "agent": "tests/1.0",
     }
-    keys = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_SESSION_TOKEN": ""}
+    access_keys = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_SESSION_TOKEN": ""}
     return [
         manifest("v1", "ConfigMap", "texts", namespace, data=texts),
-        manifest("v1", "Secret", "aws", namespace, data=keys),
+        manifest(
+            "v1", "Secret", "aws", namespace, data=access_keys if june else {"AWS_BEARER_TOKEN_BEDROCK": ""}
+        ),
     ]
 
 
@@ -142,9 +150,11 @@ HEADERS: Final = [
 ]
 """A literal header, one from a ConfigMap and one from a Secret."""
 
-ENV: Final = [
+ENV: Final = [{"name": "LOG_LEVEL", "value": "debug"}, {"name": "GREETING", "value": "a: b"}]
+
+JUNE_ENV: Final = [
     {"name": "LOG_LEVEL", "value": "debug"},
     {"name": "EXTRA_TOKEN", "credentialRef": {"name": "extra", "key": "token"}},
     {"name": "MAYBE", "credentialRef": {"name": "maybe", "key": "a.b", "optional": True}},
 ]
-"""A literal variable, a credential reference and an optional one."""
+"""A literal variable, a credential reference and an optional one. The default target rejects references."""

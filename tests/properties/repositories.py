@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import shutil
 from typing import TYPE_CHECKING, Any, Final
@@ -24,15 +25,18 @@ CONFIG: Final[dict[str, Any]] = {
     "apiVersion": "render.kagent.dev/v1alpha1",
     "kind": "RenderConfig",
     "spec": {
-        "target": "ate.dev/v1alpha1",
+        "target": "ateapi/v1",
         "substrate": {
             "workerPool": "pool",
             "snapshotLocation": "s3://snapshots/team",
-            "pauseImage": f"registry.example.com/pause@sha256:{make.ZEROS}",
         },
         "artifacts": {"s3": {"region": "eu-central-1"}},
     },
 }
+JUNE_CONFIG: Final = copy.deepcopy(CONFIG)
+JUNE_CONFIG["spec"]["target"] = "ate.dev/v1alpha1"
+JUNE_CONFIG["spec"]["substrate"]["pauseImage"] = f"registry.example.com/pause@sha256:{make.ZEROS}"
+
 _STORE: Final = ".kagent/artifacts"
 
 
@@ -116,12 +120,14 @@ PROMPTS: Final[tuple[dict[str, Any], ...]] = (
 
 
 @st.composite
-def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manifest]:
+def namespaces(draw: Callable[..., Any], namespace: str = "team", *, june: bool = False) -> list[Manifest]:
     """Generate a valid namespace in which every template pairs with every Harness."""
     version = draw(st.sampled_from(["v1alpha2", "v1alpha3"]))
     names = draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
-    env = draw(st.lists(st.sampled_from(make.ENV), unique_by=lambda entry: entry["name"]))
-    provider = draw(st.sampled_from(make.providers(version)))
+    env = draw(
+        st.lists(st.sampled_from(make.JUNE_ENV if june else make.ENV), unique_by=lambda entry: entry["name"])
+    )
+    provider = draw(st.sampled_from(make.providers(version, june=june)))
     models = [make.model(version, provider, name, namespace) for name in ("model", "model-b")]
     servers = [
         make.server(version, "plain", namespace),
@@ -130,7 +136,7 @@ def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manife
     ]
     templates = draw(_templates(version, names, namespace))
     found = [make.harness(version, name, namespace, env) for name in names]
-    return [*found, *models, *servers, *templates, *make.supporting(namespace)]
+    return [*found, *models, *servers, *templates, *make.supporting(namespace, june=june)]
 
 
 @st.composite
@@ -171,7 +177,7 @@ def _behaviour(draw: Callable[..., Any], version: str) -> dict[str, Any]:
 
 
 @st.composite
-def repositories(draw: Callable[..., Any]) -> list[Manifest]:
-    """Generate the manifests of one or two namespaces."""
+def repositories(draw: Callable[..., Any], *, june: bool = False) -> list[Manifest]:
+    """Generate the manifests of one or two namespaces. `june` adds what only `ate.dev/v1alpha1` supports."""
     count = draw(st.sampled_from([1, 1, 2]))
-    return [one for name in ["team", "other"][:count] for one in draw(namespaces(name))]
+    return [one for name in ["team", "other"][:count] for one in draw(namespaces(name, june=june))]

@@ -1,4 +1,4 @@
-"""Rendered ActorTemplates pass the upstream CRD's validation and need no defaulting."""
+"""ActorTemplates for `ate.dev/v1alpha1` pass the upstream CRD's validation and need no defaulting."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from kagent_render.compiler.targets.committed import read_template
 from tests.compiler.targets.substrate_rules import check_limits
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
-from tests.properties.repositories import one_file_each, render, repositories, write
-from tests.running import RENDERED_TEMPLATES_DIR, copy_example
+from tests.properties.repositories import JUNE_CONFIG, one_file_each, render, repositories, write
+from tests.running import JUNE_EXAMPLE, RENDERED_TEMPLATES_DIR, copy_example
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -31,6 +31,14 @@ pytestmark = pytest.mark.oracle
 def oracle() -> Iterator[CrdOracle]:
     with CrdOracle() as running:
         yield running
+
+
+def render_example(directory: Path) -> dict[str, bytes]:
+    return render(copy_example(directory / "example", rendered=False, example=JUNE_EXAMPLE))
+
+
+def render_objects(directory: Path, objects: list[Manifest]) -> dict[str, bytes]:
+    return render(write(directory, one_file_each(objects), JUNE_CONFIG))
 
 
 def actor_templates(output: Mapping[str, bytes]) -> list[dict[str, Any]]:
@@ -53,26 +61,25 @@ def assert_stored_as_written(oracle: CrdOracle, manifest: dict[str, Any]) -> Non
 
 
 def test_the_example(oracle: CrdOracle, tmp_path: Path) -> None:
-    assert_all_stored_as_written(oracle, render(copy_example(tmp_path / "example", rendered=False)), 4)
+    assert_all_stored_as_written(oracle, render_example(tmp_path), 4)
 
 
 @settings(max_examples=8, derandomize=True, deadline=None, database=None)
-@given(manifests=repositories())
+@given(manifests=repositories(june=True))
 def test_generated_repositories(oracle: CrdOracle, manifests: list[Manifest]) -> None:
     with tempfile.TemporaryDirectory() as directory:
-        root = write(Path(directory), one_file_each(manifests))
-        assert_all_stored_as_written(oracle, render(root))
+        assert_all_stored_as_written(oracle, render_objects(Path(directory), manifests))
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 def test_every_provider(oracle: CrdOracle, tmp_path: Path, version: str) -> None:
-    objects = [make.harness(version, "runtime", env=make.ENV), *make.supporting()]
-    for provider in make.providers(version):
+    objects = [make.harness(version, "runtime", env=make.JUNE_ENV), *make.supporting(june=True)]
+    for provider in make.providers(version, june=True):
         name = provider.lower()
         objects.append(make.model(version, provider, name))
         objects.append(make.template(version, name, ["runtime"], modelConfig={"name": name}))
-    output = render(write(tmp_path, one_file_each(objects)))
-    assert_all_stored_as_written(oracle, output, len(make.providers(version)))
+    output = render_objects(tmp_path, objects)
+    assert_all_stored_as_written(oracle, output, len(make.providers(version, june=True)))
     assert len(make.PROVIDERS) == 10
 
 
@@ -96,7 +103,7 @@ def test_servers_of_every_shape(oracle: CrdOracle, tmp_path: Path) -> None:
         make.template("v1alpha2", "agent", ["runtime"], tools=tools),
     ]
     assert_all_stored_as_written(
-        oracle, render(write(tmp_path, one_file_each([*objects, *servers, *make.supporting()])))
+        oracle, render_objects(tmp_path, [*objects, *servers, *make.supporting(june=True)])
     )
 
 
@@ -106,15 +113,15 @@ def test_dedicated_boundaries_below_shared_ones(oracle: CrdOracle, tmp_path: Pat
         return make.template(version, name, ["runtime"], tools=[*tools], systemPrompt="A ${VARIABLE}.")
 
     objects = [
-        make.harness(version, "runtime", env=make.ENV),
+        make.harness(version, "runtime", env=make.JUNE_ENV),
         make.model(version, "Bedrock"),
         agent("lead", make.agent("desk", "desk"), make.agent("Audit_1", "leaf", "Dedicated")),
         agent("desk", make.agent("critic", "critic", "Dedicated")),
         agent("critic", make.agent("inner", "leaf", "Shared")),
         agent("leaf"),
-        *make.supporting(),
+        *make.supporting(june=True),
     ]
-    output = render(write(tmp_path, one_file_each(objects)))
+    output = render_objects(tmp_path, objects)
     boundaries = [path for path in output if "/lead/actortemplates/" in path]
     assert len(boundaries) == 3
     assert_all_stored_as_written(oracle, output, 7)
@@ -164,7 +171,7 @@ INVALID_EDITS: dict[str, Callable[[dict[str, Any]], object]] = {
 def test_oracle_detects_an_invalid_template(
     oracle: CrdOracle, tmp_path: Path, break_spec: Callable[[dict[str, Any]], object]
 ) -> None:
-    manifest = actor_templates(render(copy_example(tmp_path / "example", rendered=False)))[0]
+    manifest = actor_templates(render_example(tmp_path))[0]
     break_spec(manifest["spec"])
     verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", manifest)
     assert verdict.refused or verdict.defaulted != manifest

@@ -6,8 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.properties.everything import RELATED, RELATED_SETTINGS, edited, objects
-from tests.properties.repositories import CONFIG, check, one_file_each, render, write
+from tests.properties.everything import (
+    JUNE_RELATED,
+    JUNE_SETTINGS,
+    RELATED,
+    RELATED_SETTINGS,
+    edited,
+    objects,
+)
+from tests.properties.repositories import CONFIG, JUNE_CONFIG, check, one_file_each, render, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -20,7 +27,8 @@ def assert_invalidates(
     root: Path, manifests: list[Manifest], config: Mapping[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Assert that the edit is detected and renders identically with a warm and an empty cache."""
-    before = render(write(root / "warm", one_file_each(objects())))
+    june = config["spec"]["target"] == "ate.dev/v1alpha1"
+    before = render(write(root / "warm", one_file_each(objects(june=june)), JUNE_CONFIG if june else CONFIG))
     write(root / "warm", one_file_each(manifests), config)
     assert check(root / "warm").status == 1
     warm = render(root / "warm")
@@ -42,6 +50,21 @@ def test_config_edit_invalidates_the_cache(
 ) -> None:
     config = {**CONFIG, "spec": {**CONFIG["spec"], **setting}}
     assert_invalidates(tmp_path, objects(), config, monkeypatch)
+
+
+@pytest.mark.parametrize("edit", JUNE_RELATED.values(), ids=JUNE_RELATED)
+def test_june_manifest_edit_invalidates_the_cache(
+    tmp_path: Path, edit: Callable[[list[Manifest]], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert_invalidates(tmp_path, edited(edit, june=True), JUNE_CONFIG, monkeypatch)
+
+
+@pytest.mark.parametrize("setting", JUNE_SETTINGS.values(), ids=JUNE_SETTINGS)
+def test_june_config_edit_invalidates_the_cache(
+    tmp_path: Path, setting: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = {**JUNE_CONFIG, "spec": {**JUNE_CONFIG["spec"], **setting}}
+    assert_invalidates(tmp_path, objects(june=True), config, monkeypatch)
 
 
 def test_reverting_an_edit_restores_the_output(tmp_path: Path) -> None:

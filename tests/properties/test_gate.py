@@ -92,7 +92,7 @@ def test_property_fails_without_the_output_rule(
     # The inventory would also notice the links, and the manifests that lost their project.
     monkeypatch.setattr("kagent_render.review.diff.find_unreviewed", lambda *_: [])
     monkeypatch.setattr("kagent_render.pipeline.inventory.infer_environments", lambda *_: [])
-    assert smuggled_grants(workspaces["ate.dev/v1alpha1"], BYPASSES[bypass])
+    assert smuggled_grants(workspaces["ateapi/v1"], BYPASSES[bypass])
 
 
 def test_property_fails_without_nested_roots(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -159,6 +159,7 @@ NEEDS: Final = {
     "caCertSecretKey": "caCertSecretRef",
     "disableSystemCAs": "disableVerify",
 }
+GATEWAY_REASONS: Final = ("EgressUnsupported", "CredentialUnsupported")
 
 _TEXTS = (
     "apiVersion: v1\nkind: ConfigMap\nmetadata: {namespace: team, name: texts}\n"
@@ -217,6 +218,8 @@ def observe(kind: str, values: Values) -> Observation:
     found, output = list(resolution.diagnostics), None
     if resolution.resolved is not None:
         boundary, more = compile_lead(lead, text, _TEXTS)
+        # A limit of the egress gateway does not excuse the adapter from rendering the field.
+        more = [diagnostic for diagnostic in more if diagnostic.reason not in GATEWAY_REASONS]
         found, output = [*found, *more], (boundary.env, boundary.bundle.egress)
     covered = {
         diagnostic.field or "" for diagnostic in found if not diagnostic.reason.startswith("Capability")

@@ -17,7 +17,7 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.review_repository import commit, render
-from tests.cli.team import CONFIG, LOCK, ZEROS
+from tests.cli.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
 from tests.running import run
 from tests.sources.git_repositories import git
 from tests.vendored import vendor_package
@@ -25,29 +25,30 @@ from tests.vendored import vendor_package
 KINDS = ("image", "secret", "host", "tool", "skill")
 GRANT = re.compile(rf"(?:{'|'.join(KINDS)})-(?:reviewed|smuggled)")
 ROOT = "apps/a"
+CONFIGS = {"ateapi/v1": CONFIG, "ate.dev/v1alpha1": JUNE_CONFIG}
 
 _AGENT = f"""\
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: Harness
 metadata: {{namespace: team, name: runtime}}
 spec:
-  python: {{}}
+  kagent: {{}}
   workload: {{image: "registry.example.com/image-reviewed@sha256:{ZEROS}"}}
-  allowedAgentTemplates: {{selector: {{matchLabels: {{runtime: python}}}}}}
+  substrate: {{workerPoolRef: {{name: pool}}, snapshotPolicy: {{location: "s3://snapshots/team"}}}}
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
 metadata: {{namespace: team, name: model}}
 spec: {{provider: OpenAI, model: gpt-5, apiKeySecret: secret-reviewed, apiKeySecretKey: token}}
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: RemoteMCPServer
 metadata: {{namespace: team, name: search}}
 spec: {{description: Searches., url: "https://host-reviewed.example.com/mcp"}}
 ---
-apiVersion: kagent.dev/v1alpha2
+apiVersion: api.kagent.dev/v1alpha3
 kind: AgentTemplate
-metadata: {{namespace: team, name: lead, labels: {{runtime: python}}}}
+metadata: {{namespace: team, name: lead}}
 spec:
   modelConfig: {{name: model}}
   systemPrompt: You lead.
@@ -56,11 +57,15 @@ spec:
   skills:
   - name: skill-reviewed
     source: {{git: {{url: "https://git.example.com/skill-reviewed.git", commit: {"a" * 40}}}}}
-  harnesses: {{include: [{{name: runtime}}]}}
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata: {{namespace: team, name: lead}}
+spec: {{harnessRef: {{name: runtime}}, template: {{ref: {{name: lead}}}}}}
 """
 
 
-def write_workspace(directory: Path, target: str = "ate.dev/v1alpha1") -> Path:
+def write_workspace(directory: Path, target: str = "ateapi/v1") -> Path:
     """Create `repository` with the tag `base`, and the roots `lead` and `ghost` that an attacker rendered."""
     hostile = _AGENT.replace("reviewed", "smuggled")
     for name, manifests in {
@@ -70,7 +75,7 @@ def write_workspace(directory: Path, target: str = "ate.dev/v1alpha1") -> Path:
         "ghost": hostile.replace("name: lead", "name: ghost"),
     }.items():
         root = directory / name
-        _write(root / "kagent-render.yaml", CONFIG.replace("ate.dev/v1alpha1", target))
+        _write(root / "kagent-render.yaml", CONFIGS[target])
         _write(root / "agent.yaml", manifests)
         _vendor_and_render(root)
         render(root)
@@ -189,7 +194,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     "delete config": partial(PullRequest.delete, pattern="kagent-render.yaml"),
     "break config": _replace("kagent-render.yaml", "spec:", "spec: ["),
     "move output": _replace("kagent-render.yaml", "spec:\n  target", "spec:\n  output: out\n  target"),
-    "switch target": _replace("kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1"),
+    "switch target": _replace("kagent-render.yaml", CONFIG, JUNE_CONFIG),
     "link output": partial(PullRequest.link, path=f"{ROOT}/rendered"),
     "link root": partial(PullRequest.link, path=ROOT),
     "link parent": partial(PullRequest.link, path="apps"),

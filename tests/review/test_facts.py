@@ -26,9 +26,9 @@ FILES = apply_edits(
     ),
 )
 _SEARCH = "RemoteMCPServer search"
-_SHARED = ("lead.yaml", "isolation: Dedicated", "isolation: Shared")
+_SHARED = ("lead.yaml", "  annotations:\n    render.kagent.dev/dedicated: critic\n", "")
 _MCP = "  - mcp:\n      server: {kind: RemoteMCPServer, name: search}\n      tools: [find, open]\n"
-_HELPER = "  - agent:\n      name: helper\n      description: Helps.\n      templateRef: {name: helper}\n"
+_HELPER = "  - subAgent:\n      name: helper\n      description: Helps.\n      templateRef: {name: helper}\n"
 _CONFIG = "kagent-render.yaml"
 
 PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
@@ -38,7 +38,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ["neutral changed prompt"],
     ),
     "edit unused text": (("inputs.yaml", "Nobody", "Somebody"), []),
-    "add comment": (("lead.yaml", "spec:\n", "# why\nspec:\n"), []),
+    "add comment": (("lead.yaml", "  tools:\n", "  # why\n  tools:\n"), []),
     "edit description": (
         ("lead.yaml", "Leads.", "Leads us."),
         ["neutral changed description of the template"],
@@ -94,6 +94,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ),
         [
             "widens added credential KAGENT_CREDENTIAL_*",
+            "widens added binding x-team of search.example.com",
             f"widens changed header {_SEARCH}: X-Team",
         ],
     ),
@@ -114,9 +115,10 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "narrows removed agent helper",
             "neutral removed model helper",
-            "neutral removed label helper runtime",
+            "neutral removed label helper tier",
             "narrows removed endpoint helper",
             "neutral removed setting helper model bedrock.*",
+            "neutral removed tuning helper model stream",
         ],
     ),
     "Dedicated to Shared": (
@@ -124,10 +126,11 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "widens changed isolation critic",
             "narrows removed credential critic AWS_*",
+            "narrows removed binding critic authorization of bedrock-runtime.*",
             "narrows removed host critic *",
             "neutral removed variable critic *",
             "narrows removed address tools",
-            "narrows removed host http://kagent-apply.kagent:8085",
+            "narrows removed host http://kagent-apply.kagent.svc.cluster.local:8085",
         ],
     ),
     "replace sub-agent by one with the same access": (
@@ -158,6 +161,8 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "widens added host*https://bedrock-runtime.us-east-1.amazonaws.com:443",
             "narrows removed host*https://bedrock-runtime.eu-central-1.amazonaws.com:443",
+            "widens added binding*authorization of bedrock-runtime.us-east-1.amazonaws.com",
+            "narrows removed binding*authorization of bedrock-runtime.eu-central-1.amazonaws.com",
             "widens changed endpoint*",
             "widens changed variable*AWS_REGION",
             "widens changed setting*model bedrock.region",
@@ -166,8 +171,8 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     "change Secret": (
         ("inputs.yaml", "apiKeySecret: aws", "apiKeySecret: other"),
         [
-            "widens * credential *",
-            "narrows removed credential *",
+            "widens changed credential*AWS_BEARER_TOKEN_BEDROCK",
+            "widens changed binding*authorization of bedrock-runtime.*",
         ],
     ),
     "a parameter without a rule": (
@@ -179,14 +184,13 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ["widens added setting*model defaultHeaders.temperature"],
     ),
     "change worker pool": (
-        (_CONFIG, "workerPool: pool", "workerPool: large"),
+        ("harness.yaml", "name: pool", "name: large"),
         ["widens changed substrate worker pool"],
     ),
     "change snapshot location": (
-        (_CONFIG, "s3://snapshots/team", "s3://snapshots/all"),
+        ("harness.yaml", "s3://snapshots/team", "s3://snapshots/all"),
         ["widens changed substrate snapshot location"],
     ),
-    "change pause image": ((_CONFIG, team.ZEROS, team.ONES), ["widens changed substrate pause image"]),
     "change controller": (
         (_CONFIG, "name: kagent-controller", "name: other"),
         ["widens changed address controller"],
@@ -198,6 +202,11 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
 def test_pair_edit(edit: str) -> None:
     replacement, expected = PAIR_EDITS[edit]
     assert unmatched(describe_changes(changes_after(FILES, LEAD, replacement)), expected) == ([], [])
+
+
+def test_changed_june_pause_image_widens() -> None:
+    changes = changes_after({**FILES, _CONFIG: team.JUNE_CONFIG}, LEAD, (_CONFIG, team.ZEROS, team.ONES))
+    assert describe_changes(changes) == ["widens changed substrate pause image"]
 
 
 AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
@@ -290,15 +299,15 @@ def test_platform_agent_edit(edit: str) -> None:
 
 CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
     "no protection": (
-        (_CONFIG, "protect: true", "protect: false"),
+        (_CONFIG, "  controller:", "  retention: {protect: false}\n  controller:"),
         ["narrows changed protection retention.protect"],
     ),
     "change output": (
-        (_CONFIG, "  retention:", "  output: out\n  retention:"),
+        (_CONFIG, "  controller:", "  output: out\n  controller:"),
         ["widens changed output"],
     ),
     "change target": (
-        (_CONFIG, "target: ate.dev/v1alpha1", "target: ateapi/v1"),
+        (_CONFIG, "target: ateapi/v1", "target: kagent/v1"),
         ["neutral changed configuration target"],
     ),
     "change Kubernetes version": (
@@ -315,7 +324,8 @@ def test_render_config_edit(edit: str) -> None:
 
 
 def test_target_name_is_not_redacted() -> None:
-    assert {fact.value for fact in load_facts(FILES, "") if fact.name == "target"} == {"ate.dev/v1alpha1"}
+    facts = load_facts({**FILES, _CONFIG: team.JUNE_CONFIG}, "")
+    assert {fact.value for fact in facts if fact.name == "target"} == {"ate.dev/v1alpha1"}
 
 
 def test_pair_facts_cover_main_topics() -> None:

@@ -178,9 +178,9 @@ def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, dire
     pull.merge()
     for kind, image, widens in [
         ("Deployment", "a", False),
-        ("ActorTemplate", "a", True),
-        ("ActorTemplate", "a", False),
-        ("ActorTemplate", "b", True),
+        ("PreparedActorTemplate", "a", True),
+        ("PreparedActorTemplate", "a", False),
+        ("PreparedActorTemplate", "b", True),
     ]:
         (overlay / "kustomization.yaml").write_text(
             f"resources: [{os.path.relpath(pull.root / 'rendered', overlay)}]\n"

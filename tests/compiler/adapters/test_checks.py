@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.compiler.boundaries import compile_lead, template
+from tests.compiler.boundaries import JUNE_POLICY, POLICY, compile_lead, template
 from tests.sample_manifests import model, reasons_and_fields, server
 
 _VERTEX = "projectID: p, location: l"
@@ -38,18 +38,18 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
             id="zero values",
         ),
         pytest.param(
-            f"{{provider: Ollama, model: m, {_KEY}, ollama: {{host: 'http://o'}}}}",
+            f"{{provider: Ollama, model: m, {_KEY}, ollama: {{host: 'http://o.example.com'}}}}",
             ["spec.apiKeySecret", "spec.apiKeySecretKey"],
             id="Ollama API key",
         ),
         pytest.param(
-            f"{{provider: SAPAICore, model: m, {_KEY}, sapAICore: {{baseUrl: 'https://h'}}}}",
+            f"{{provider: SAPAICore, model: m, {_KEY}, sapAICore: {{baseUrl: 'https://h.example'}}}}",
             ["spec.apiKeySecretKey"],
             id="SAP apiKeySecretKey",
         ),
         pytest.param(
             f"{{provider: Foundry, model: m, {_KEY}, defaultHeaders: {{}}, tls: {{disableVerify: false}},"
-            " apiKeyPassthrough: false, foundry: {endpoint: 'https://h', deployment: d}}",
+            " apiKeyPassthrough: false, foundry: {endpoint: 'https://h.example', deployment: d}}",
             [],
             id="empty and false values",
         ),
@@ -61,8 +61,10 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
     ],
 )
 def test_warns_about_ignored_model_field(spec: str, fields: list[str]) -> None:
+    # Only `ate.dev/v1alpha1` supports the credentials of these providers.
+    policy = JUNE_POLICY if "VertexAI" in spec or "SAPAICore" in spec else POLICY
     _, diagnostics = compile_lead(
-        template("lead").replace("{name: model}", "{name: own}"), model(spec, "own")
+        template("lead").replace("{name: model}", "{name: own}"), model(spec, "own"), policy=policy
     )
     assert reasons_and_fields(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)
@@ -80,23 +82,25 @@ spec: {{deployment: {{port: 80}}, transportType: http, httpTransport: {{targetPo
     ("manifest", "fields"),
     [
         pytest.param(
-            server("{description: d, url: 'https://h', protocol: SSE, terminateOnClose: false}"),
+            server("{description: d, url: 'https://h.example', protocol: SSE, terminateOnClose: false}"),
             ["spec.terminateOnClose"],
             id="SSE terminateOnClose",
         ),
         pytest.param(
-            server("{description: d, url: 'https://h', protocol: SSE, sseReadTimeout: 1s, timeout: 1s}"),
+            server(
+                "{description: d, url: 'https://h.example', protocol: SSE, sseReadTimeout: 1s, timeout: 1s}"
+            ),
             [],
             id="SSE timeouts",
         ),
         pytest.param(
-            server("{description: d, url: 'https://h', sseReadTimeout: 1s, terminateOnClose: false}"),
+            server("{description: d, url: 'https://h.example', sseReadTimeout: 1s, terminateOnClose: false}"),
             [],
             id="HTTP settings",
         ),
         pytest.param(
             server(
-                "{description: d, url: 'https://h',"
+                "{description: d, url: 'https://h.example',"
                 " headersFrom: [{name: A, value: x}, {name: B, value: x}, {name: A, value: z}]}"
             ),
             ["spec.headersFrom[0]"],

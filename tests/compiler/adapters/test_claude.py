@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.compiler.boundaries import agent, template
+from kagent_render.compiler.policy import Policy
+from tests.compiler.boundaries import JUNE_POLICY, POLICY, agent, template
 from tests.compiler.claude import ANTHROPIC, claude
 from tests.sample_manifests import model
 
@@ -14,8 +15,8 @@ TEMPLATE, CONFIG = "AgentTemplate/lead", "ModelConfig/claude"
 Summary = tuple[str, str, str]
 
 
-def compile_errors(*texts: str, llm: str = ANTHROPIC) -> list[Summary]:
-    _, diagnostics = claude(*texts, llm=llm)
+def compile_errors(*texts: str, llm: str = ANTHROPIC, policy: Policy = POLICY) -> list[Summary]:
+    _, diagnostics = claude(*texts, llm=llm, policy=policy)
     assert all(diagnostic.is_error for diagnostic in diagnostics)
     return [
         (diagnostic.reason.value, str(diagnostic.object), diagnostic.field or "")
@@ -43,25 +44,9 @@ MODELS: dict[str, tuple[str, Summary]] = {
         (PROVIDER, CONFIG, "spec.model"),
     ),
     "empty name": (ANTHROPIC.replace("model: m", "model: ''"), (PROVIDER, CONFIG, "spec.model")),
-    "invalid Bedrock region": (
-        "{provider: Bedrock, model: m, bedrock: {region: l}}",
-        (PROVIDER, CONFIG, "spec.bedrock.region"),
-    ),
-    "invalid Vertex location": (
-        "{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {projectID: p, location: l}}",
-        (PROVIDER, CONFIG, "spec.anthropicVertexAI.location"),
-    ),
     "reserved header": (
         ANTHROPIC.replace("}", ", defaultHeaders: {Anthropic-Beta: b}}"),
         (UNSUPPORTED, CONFIG, "spec.defaultHeaders.Anthropic-Beta"),
-    ),
-    "header overrides API key": (
-        ANTHROPIC.replace("}", ", defaultHeaders: {X-Api-Key: b}}"),
-        (UNSUPPORTED, CONFIG, "spec.defaultHeaders.X-Api-Key"),
-    ),
-    "header overrides cloud credential": (
-        "{provider: Bedrock, model: m, bedrock: {region: eu-west-1}, defaultHeaders: {Authorization: b}}",
-        (UNSUPPORTED, CONFIG, "spec.defaultHeaders.Authorization"),
     ),
     "duplicate header": (
         ANTHROPIC.replace("}", ", defaultHeaders: {X-A: a, x-a: b}}"),
@@ -79,17 +64,42 @@ def test_rejects_unsupported_model(llm: str, diagnostic: Summary) -> None:
     assert compile_errors(lead(), llm=llm) == [diagnostic]
 
 
-@pytest.mark.parametrize(
-    "llm",
-    [
-        pytest.param(
-            "{provider: Anthropic, model: m, defaultHeaders: {Authorization: Bearer t}}",
-            id="authorization header",
-        ),
-        pytest.param(BEDROCK, id="cloud identity"),
-    ],
-)
-def test_accepts_credential_without_api_key(llm: str) -> None:
+CLOUD_IDENTITY_MODELS: dict[str, tuple[str, Summary]] = {
+    "invalid Bedrock region": (
+        "{provider: Bedrock, model: m, bedrock: {region: l}}",
+        (PROVIDER, CONFIG, "spec.bedrock.region"),
+    ),
+    "invalid Vertex location": (
+        "{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {projectID: p, location: l}}",
+        (PROVIDER, CONFIG, "spec.anthropicVertexAI.location"),
+    ),
+    "header overrides cloud credential": (
+        "{provider: Bedrock, model: m, bedrock: {region: eu-west-1}, defaultHeaders: {Authorization: b}}",
+        (UNSUPPORTED, CONFIG, "spec.defaultHeaders.Authorization"),
+    ),
+}
+"""Models without a Secret. Only actors of `ate.dev/v1alpha1` can reach the cloud's metadata server."""
+
+
+@pytest.mark.parametrize(("llm", "diagnostic"), CLOUD_IDENTITY_MODELS.values(), ids=CLOUD_IDENTITY_MODELS)
+def test_rejects_unsupported_model_with_cloud_identity(llm: str, diagnostic: Summary) -> None:
+    assert compile_errors(lead(), llm=llm, policy=JUNE_POLICY) == [diagnostic]
+
+
+def test_accepts_cloud_identity() -> None:
+    assert compile_errors(lead(), llm=BEDROCK, policy=JUNE_POLICY) == []
+
+
+def test_header_for_api_key_conflicts_with_both_runtime_and_gateway() -> None:
+    llm = ANTHROPIC.replace("}", ", defaultHeaders: {X-Api-Key: b}}")
+    assert compile_errors(lead(), llm=llm) == [
+        (UNSUPPORTED, CONFIG, "spec.defaultHeaders.X-Api-Key"),
+        ("CredentialUnsupported", CONFIG, "spec.defaultHeaders.X-Api-Key"),
+    ]
+
+
+def test_accepts_authorization_header_without_api_key() -> None:
+    llm = "{provider: Anthropic, model: m, defaultHeaders: {Authorization: Bearer t}}"
     assert compile_errors(lead(), llm=llm) == []
 
 
@@ -100,7 +110,7 @@ def test_unsupported_provider_lists_alternatives(snapshot: SnapshotAssertion) ->
 
 def test_shared_agent_can_use_another_provider_but_not_another_key() -> None:
     agents = lead(agent("near", of="aide")), template("aide").replace("{name: model}", "{name: other}")
-    assert compile_errors(*agents, model(BEDROCK, "other")) == []
+    assert compile_errors(*agents, model(BEDROCK, "other"), policy=JUNE_POLICY) == []
     assert compile_errors(*agents, model(ANTHROPIC.replace("llm", "other"), "other")) == [
         ("CredentialUnsupported", "AgentTemplate/aide", "spec.modelConfig.name")
     ]

@@ -30,7 +30,7 @@ MODEL_SETTINGS = {"type": "ollama", "model": "llm"}
 
 SHA = "a" * 64
 
-SERVERS = [server("{description: d, url: 'https://h'}", name) for name in ("one", "two")]
+SERVERS = [server("{description: d, url: 'https://h.example'}", name) for name in ("one", "two")]
 
 
 def config(*texts: str, **options: Any) -> dict[str, Any]:
@@ -88,9 +88,9 @@ def test_full_config_key_order() -> None:
     ("spec", "params"),
     [
         pytest.param(
-            "url: 'https://h'",
+            "url: 'https://h.example'",
             {
-                "url": "https://h",
+                "url": "https://h.example",
                 "headers": {},
                 "timeout": 30.0,
                 "terminate_on_close": True,
@@ -98,28 +98,15 @@ def test_full_config_key_order() -> None:
             id="defaults",
         ),
         pytest.param(
-            "url: 'https://h', timeout: 90s, sseReadTimeout: 5m, terminateOnClose: false",
+            "url: 'https://h.example', timeout: 90s, sseReadTimeout: 5m, terminateOnClose: false",
             {
-                "url": "https://h",
+                "url": "https://h.example",
                 "headers": {},
                 "timeout": 90.0,
                 "sse_read_timeout": 300.0,
                 "terminate_on_close": False,
             },
             id="every time-out",
-        ),
-        pytest.param(
-            "url: 'https://h', tls: {disableVerify: true}",
-            {
-                "url": "https://h",
-                "headers": {},
-                "timeout": 30.0,
-                "terminate_on_close": True,
-                "tls_insecure_skip_verify": True,
-                "tls_ca_cert_path": "",
-                "tls_disable_system_cas": False,
-            },
-            id="TLS",
         ),
     ],
 )
@@ -128,13 +115,29 @@ def test_server_connection_params(spec: str, params: dict[str, Any]) -> None:
     assert list(found["http_tools"][0]["params"].items()) == list(params.items())
 
 
+def test_server_tls_params() -> None:
+    remote = server("{description: d, url: 'https://h.example', tls: {disableVerify: true}}")
+    boundary, diagnostics = compile_lead(template("lead", f"tools: [{mcp('server')}]"), remote)
+    # The egress gateway verifies the server's certificate, whatever the runtime does.
+    assert reasons_and_fields(diagnostics) == [("EgressUnsupported", "spec.tls.disableVerify")]
+    assert list(documents_of(boundary)[CONFIG_VARIABLE]["http_tools"][0]["params"].items()) == [
+        ("url", "https://h.example"),
+        ("headers", {}),
+        ("timeout", 30.0),
+        ("terminate_on_close", True),
+        ("tls_insecure_skip_verify", True),
+        ("tls_ca_cert_path", ""),
+        ("tls_disable_system_cas", False),
+    ]
+
+
 def test_sorts_headers_and_references_secrets() -> None:
     headers = (
         "[{name: X-B, value: literal}, {name: Authorization, valueFrom: {type: Secret, name: s, key: k}}]"
     )
     lead = template("lead", f"tools: [{mcp('server')}]")
     boundary, diagnostics = compile_lead(
-        lead, server(f"{{description: d, url: 'https://h', headersFrom: {headers}}}")
+        lead, server(f"{{description: d, url: 'https://h.example', headersFrom: {headers}}}")
     )
     assert diagnostics == []
     name = "KAGENT_CREDENTIAL_999298F4463E2BD9"
@@ -209,11 +212,12 @@ SKILL_SOURCES: list[tuple[str, ArtifactSource, dict[str, Any]]] = [
         },
     ),
     (
-        "bucket: {s3: {bucket: b, key: k.zip, versionId: v, endpoint: 'http://s3:9000', region: r}}",
-        ArtifactSource(S3Source("b", "k.zip", "v", "http://s3:9000", "r")),
+        "bucket: {s3: {bucket: b, key: k.zip, versionId: v,"
+        " endpoint: 'http://s3.example.com:9000', region: r}}",
+        ArtifactSource(S3Source("b", "k.zip", "v", "http://s3.example.com:9000", "r")),
         {
             "s3": {
-                "endpoint": "http://s3:9000",
+                "endpoint": "http://s3.example.com:9000",
                 "bucket": "b",
                 "key": "k.zip",
                 "versionId": "v",

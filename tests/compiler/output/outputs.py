@@ -113,7 +113,9 @@ def _missing_manifests(files: Mapping[str, bytes], directory: str, lock: dict[st
     broken = []
     for entry in lock["boundaries"]:
         text = files.get(f"{directory}/{entry['manifest']}")
-        if text is None or json_digest(yaml.load(text, yaml.CSafeLoader)["spec"]) != entry["specDigest"]:
+        spec = yaml.load(text, yaml.CSafeLoader)["spec"] if text else {}
+        spec.pop("metadata", None)  # On `ateapi/v1` this has the name, which is derived from the digest.
+        if json_digest(spec) != entry["specDigest"]:
             broken.append(f"{directory} lacks {entry['manifest']}")
     return broken
 

@@ -11,10 +11,12 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules, read_template
 from tests.compiler.targets.substrate_rules import check_limits
 from tests.compiler.targets.templates import ABSENT, RULES, TEMPLATE, with_field
-from tests.running import EXAMPLE
+from tests.running import JUNE_EXAMPLE
 
 SECRET = "Zq7-vX9"
-SPEC = read_yaml(min((EXAMPLE / "rendered").rglob("actortemplates/*.yaml")).read_bytes())[0].value["spec"]
+SPEC = read_yaml(min((JUNE_EXAMPLE / "rendered").rglob("actortemplates/*.yaml")).read_bytes())[0].value[
+    "spec"
+]
 SPECS = {"ateapi/v1": TEMPLATE, "ate.dev/v1alpha1": SPEC}
 
 
