@@ -27,6 +27,7 @@ from kagent_render.manifests.source_identity import format_origin
 from kagent_render.pipeline.plan import check_objects
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import Json, Library
+from tests.cli.team import edit
 from tests.docs.markdown import Block, code_blocks, read_page, sections
 from tests.running import Run, run
 from tests.servers import Request, ScriptedServer, serving
@@ -68,7 +69,9 @@ _LINK = re.compile(r"\[(.+?)\]\([^)]+\)", re.DOTALL)
 
 
 def _init_project(root: Path) -> None:
+    # For this target `init` writes `kagent.dev/v1alpha2` manifests, which reasons such as NotAdmitted need.
     assert run("init", ".", "--target", "ate.dev/v1alpha1", cwd=root).status == 0
+    edit(root / "kagent-render.yaml", "target: ate.dev/v1alpha1", "target: ateapi/v1")
     assert run("render", cwd=root).status == 0
 
 
@@ -140,7 +143,7 @@ def _add_variables(root: Path) -> None:
 
 
 def _write_long_prompt(root: Path) -> None:
-    (root / "agents" / "long.yaml").write_text(_agent("long", prompt="Help. " * 23_334))
+    (root / "agents" / "long.yaml").write_text(_agent("long", prompt="Help. " * 6_000))
 
 
 def _pin_skill_on_a_branch(root: Path) -> None:
