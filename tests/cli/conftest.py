@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.platform import AGENT_FILES, write_platform
-from tests.cli.team import edit, switch_to_june, write_team
+from tests.cli.team import edit, switch_to_june, write_plain_team, write_team
 from tests.running import copy_example, run
 from tests.sources.git_repositories import git
 
@@ -24,6 +24,12 @@ def rendered_team(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def team(rendered_team: Path, tmp_path: Path) -> Path:
     """Return a copy of the rendered team, outside Git."""
     return shutil.copytree(rendered_team, tmp_path / "team")
+
+
+@pytest.fixture
+def plain_team(tmp_path: Path) -> Path:
+    """Return the team's manifests without a RenderConfig or rendered output, outside Git."""
+    return write_plain_team(tmp_path / "plain")
 
 
 @pytest.fixture

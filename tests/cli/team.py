@@ -147,12 +147,25 @@ FILES = {
     "inputs.yaml": INPUTS,
 }
 
+DEDICATED = "  annotations:\n    render.kagent.dev/dedicated: critic\n"
+"""The lines of `lead.yaml` that give the critic its own sandbox, which kagent's controller cannot do."""
+
 
 def write_team(directory: Path) -> Path:
     """Write the manifests of the sample team without rendering them."""
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in FILES.items():
         (directory / name).write_text(text)
+    return directory
+
+
+def write_plain_team(directory: Path) -> Path:
+    """Write the team as a user of kagent's controller has it before `init`: no RenderConfig or Secret."""
+    write_team(directory)
+    (directory / "kagent-render.yaml").unlink()
+    edit(directory / "lead.yaml", DEDICATED, "")
+    manifests = [text for text in INPUTS.split("---\n") if "kind: Secret" not in text]
+    (directory / "inputs.yaml").write_text("---\n".join(manifests))
     return directory
 
 

@@ -14,7 +14,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.options import Options
 from kagent_render.project import Project
 from tests.cli.review_repository import COMMIT, commit, edit_everything, render, write_base
-from tests.cli.team import LOCK, PAIR_DIRECTORY, edit
+from tests.cli.team import LOCK, MEMBER, PAIR_DIRECTORY, edit, write_plain_team
 from tests.running import Run, run, tree
 from tests.sources.git_repositories import git
 
@@ -40,6 +40,26 @@ def edited(base: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     edit_everything(directory)
     commit(directory, "edit")
     return directory
+
+
+@pytest.fixture(scope="module")
+def plain(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create a repository of plain kagent manifests, with edits on `branch`. Tests must not modify it."""
+    directory = write_plain_team(tmp_path_factory.mktemp("plain") / "repository")
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    git(directory, "switch", "--quiet", "--create", "branch")
+    edit(directory / "lead.yaml", "[find, open]", "[find, write]")
+    edit(directory / "harness.yaml", "value: info", "value: info\n  - name: DB_PASSWORD\n    value: hunter2")
+    (directory / "auditor.yaml").write_text(MEMBER.format("auditor"))
+    commit(directory, "edit")
+    return directory
+
+
+@pytest.fixture(params=["edited", "plain"])
+def any_edited(request: pytest.FixtureRequest) -> Path:
+    """Return each edited repository in turn: the one with rendered output, and the one without."""
+    return Path(request.getfixturevalue(request.param))
 
 
 def diff(directory: Path, *args: str, offline: bool = True) -> Run:
@@ -98,6 +118,11 @@ def test_branch_is_compared_with_main(edited: Path) -> None:
 def test_review_wording(edited: Path, output: str, snapshot: SnapshotAssertion) -> None:
     text = run("diff", "--offline", "main", "-o", output, cwd=edited).out
     assert text.replace(git(edited, "rev-parse", "main")[:12], "COMMIT") == snapshot
+
+
+def test_review_of_plain_manifests(plain: Path, snapshot: SnapshotAssertion) -> None:
+    text = run("diff", "--offline", "main", cwd=plain).out
+    assert text.replace(git(plain, "rev-parse", "main")[:12], "COMMIT") == snapshot
 
 
 def test_project_diff_matches_command(edited: Path) -> None:
@@ -163,9 +188,9 @@ def test_unavailable_skill_is_compared_by_digest(edited: Path, tmp_path: Path) -
     assert states(changed) == []
 
 
-def test_no_format_shows_credentials(edited: Path) -> None:
+def test_no_format_shows_credentials(any_edited: Path) -> None:
     for output in ("text", "json", "markdown", "html"):
-        result = run("diff", "--offline", "main", "branch", "-o", output, cwd=edited)
+        result = run("diff", "--offline", "main", "branch", "-o", output, cwd=any_edited)
         assert "DB_PASSWORD" in result.out
         assert "hunter2" not in result.out
 
@@ -179,8 +204,8 @@ STATUSES = [
 
 
 @pytest.mark.parametrize(("flags", "status"), STATUSES)
-def test_flags_set_exit_code(edited: Path, flags: tuple[str, ...], status: int) -> None:
-    assert diff(edited, "main", "branch", *flags).status == status
+def test_flags_set_exit_code(plain: Path, flags: tuple[str, ...], status: int) -> None:
+    assert diff(plain, "main", "branch", *flags).status == status
 
 
 def test_neutral_change_fails_only_with_exit_code_flag(repository: Path) -> None:
@@ -339,17 +364,17 @@ def test_three_dots_use_merge_base(edited: Path, tmp_path: Path) -> None:
     assert diff(directory, "main..branch").json["base"]["commit"] == git(directory, "rev-parse", "main")
 
 
-def test_bare_repository_needs_two_revisions(edited: Path, tmp_path: Path) -> None:
-    git(tmp_path, "clone", "--quiet", "--bare", str(edited), "bare.git")
+def test_bare_repository_needs_two_revisions(any_edited: Path, tmp_path: Path) -> None:
+    git(tmp_path, "clone", "--quiet", "--bare", str(any_edited), "bare.git")
     result = diff(tmp_path / "bare.git", "main", "branch")
-    assert result.json == diff(edited, "main", "branch").json
+    assert result.json == diff(any_edited, "main", "branch").json
     rejected = diff(tmp_path / "bare.git", "main")
     assert rejected.status == 2
     assert "specify two revisions" in rejected.err
 
 
-def test_shallow_clone_suggests_fetching(edited: Path, tmp_path: Path) -> None:
-    git(tmp_path, "clone", "--quiet", "--depth=1", edited.as_uri(), "shallow")
+def test_shallow_clone_suggests_fetching(plain: Path, tmp_path: Path) -> None:
+    git(tmp_path, "clone", "--quiet", "--depth=1", plain.as_uri(), "shallow")
     directory = tmp_path / "shallow"
     for base in ("main", "HEAD~1", "0" * 40):
         result = diff(directory, base)
@@ -362,16 +387,16 @@ def test_shallow_clone_suggests_fetching(edited: Path, tmp_path: Path) -> None:
     assert (unrelated.status, "--unshallow" in unrelated.err) == (2, True)
 
 
-def test_detached_head(edited: Path, tmp_path: Path) -> None:
-    directory = shutil.copytree(edited, tmp_path / "detached", symlinks=True)
+def test_detached_head(plain: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(plain, tmp_path / "detached", symlinks=True)
     git(directory, "switch", "--quiet", "--detach", "branch")
     assert list(pairs(diff(directory, "main"))) == ["auditor", "critic", "helper", "lead"]
 
 
-def test_linked_working_tree(edited: Path, tmp_path: Path) -> None:
-    directory = shutil.copytree(edited, tmp_path / "whole", symlinks=True)
+def test_linked_working_tree(plain: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(plain, tmp_path / "whole", symlinks=True)
     git(directory, "worktree", "add", "--quiet", "--detach", str(tmp_path / "linked"), "branch")
-    assert diff(tmp_path / "linked", "main").json["agents"] == diff(edited, "main").json["agents"]
+    assert diff(tmp_path / "linked", "main").json["agents"] == diff(plain, "main").json["agents"]
 
 
 def test_moved_root_is_removed_and_added(base: Path, tmp_path: Path) -> None:
@@ -468,20 +493,20 @@ def test_no_root_on_either_side_is_an_error_only_in_a_subdirectory(repository: P
     assert (result.status, "in either revision" in result.err) == (2, True)
 
 
-def test_directory_outside_git_is_an_error(team: Path) -> None:
-    result = diff(team)
+def test_directory_outside_git_is_an_error(plain_team: Path) -> None:
+    result = diff(plain_team)
     assert (result.status, "Git repository" in result.err) == (2, True)
 
 
-def test_every_agent_is_new_before_the_first_commit(team: Path) -> None:
-    git(team, "init", "--quiet", "--initial-branch=main", ".")
-    result = run("diff", "--offline", "-o", "json", cwd=team)
+def test_every_agent_is_new_before_the_first_commit(plain_team: Path) -> None:
+    git(plain_team, "init", "--quiet", "--initial-branch=main", ".")
+    result = run("diff", "--offline", "-o", "json", cwd=plain_team)
     assert (result.status, {agent["change"] for agent in result.json["agents"]}) == (0, {"added"})
 
 
-def test_output_is_deterministic(edited: Path) -> None:
+def test_output_is_deterministic(any_edited: Path) -> None:
     for output in ("text", "markdown", "html"):
-        once, twice = (run("diff", "--offline", "main", "branch", "-o", output, cwd=edited) for _ in "ab")
+        once, twice = (run("diff", "--offline", "main", "branch", "-o", output, cwd=any_edited) for _ in "ab")
         assert once.out == twice.out
 
 

@@ -10,7 +10,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import PAIR, edit
-from tests.running import EXAMPLE, Run, run
+from tests.running import EXAMPLE, Run, run, tree
 
 
 def show(directory: Path, *args: str) -> Run:
@@ -28,6 +28,13 @@ def test_agent(rendered_team: Path, flags: list[str], snapshot: SnapshotAssertio
     assert result.out == snapshot
 
 
+def test_plain_manifests(plain_team: Path, snapshot: SnapshotAssertion) -> None:
+    before = tree(plain_team)
+    result = show(plain_team, "lead")
+    assert (result.status, tree(plain_team)) == (0, before)
+    assert result.out == snapshot
+
+
 def test_june_agent_holds_its_secrets_and_can_reach_any_host(
     june_team: Path, snapshot: SnapshotAssertion
 ) -> None:
@@ -39,8 +46,8 @@ def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
 
 
 @pytest.mark.parametrize("name", ["lead", "team/lead", PAIR])
-def test_every_form_of_the_name_selects_the_agent(rendered_team: Path, name: str) -> None:
-    assert [agent["id"] for agent in agents(rendered_team, name)] == ["team/lead"]
+def test_every_form_of_the_name_selects_the_agent(plain_team: Path, name: str) -> None:
+    assert [agent["id"] for agent in agents(plain_team, name)] == ["team/lead"]
 
 
 def test_directory_with_an_agents_name_selects_the_agent(team: Path) -> None:
@@ -64,8 +71,8 @@ def test_harness_is_named_only_if_needed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("name", "suggestion"), [("laed", "lead"), ("team/laed", "team/lead")])
-def test_unknown_name_gets_a_suggestion(rendered_team: Path, name: str, suggestion: str) -> None:
-    result = show(rendered_team, name)
+def test_unknown_name_gets_a_suggestion(plain_team: Path, name: str, suggestion: str) -> None:
+    result = show(plain_team, name)
     assert (result.status, result.out) == (2, "")
     assert f"did you mean `{suggestion}`?" in result.err
 

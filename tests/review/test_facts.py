@@ -26,7 +26,7 @@ FILES = apply_edits(
     ),
 )
 _SEARCH = "RemoteMCPServer search"
-_SHARED = ("lead.yaml", "  annotations:\n    render.kagent.dev/dedicated: critic\n", "")
+_SHARED = ("lead.yaml", team.DEDICATED, "")
 _MCP = "  - mcp:\n      server: {kind: RemoteMCPServer, name: search}\n      tools: [find, open]\n"
 _HELPER = "  - subAgent:\n      name: helper\n      description: Helps.\n      templateRef: {name: helper}\n"
 _CONFIG = "kagent-render.yaml"
@@ -202,6 +202,24 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
 def test_pair_edit(edit: str) -> None:
     replacement, expected = PAIR_EDITS[edit]
     assert unmatched(describe_changes(changes_after(FILES, LEAD, replacement)), expected) == ([], [])
+
+
+CONTROLLER_FILES = apply_edits(FILES, (_CONFIG, "ateapi/v1", "kagent/v1"), _SHARED)
+CONTROLLER_CHANGES = {
+    "remove skill": ["narrows removed host https://git.example.com:443"],
+    "change controller": [
+        "widens added host http://other.kagent.svc.cluster.local:8083",
+        "narrows removed host http://kagent-controller.kagent.svc.cluster.local:8083",
+    ],
+}
+"""The further changes on `kagent/v1`, whose runtimes contact the controller and download their own skills."""
+
+
+@pytest.mark.parametrize("edit", [edit for edit in PAIR_EDITS if edit != "Dedicated to Shared"])
+def test_edit_of_agent_that_kagent_runs(edit: str) -> None:
+    replacement, expected = PAIR_EDITS[edit]
+    changes = describe_changes(changes_after(CONTROLLER_FILES, LEAD, replacement))
+    assert unmatched(changes, expected + CONTROLLER_CHANGES.get(edit, [])) == ([], [])
 
 
 def test_changed_june_pause_image_widens() -> None:
