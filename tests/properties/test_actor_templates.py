@@ -154,7 +154,7 @@ def test_custom_resources_rendered_by_unit_tests_are_valid(oracle: CrdOracle) ->
 @after_unit_tests
 def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
     templates = saved_templates("render.kagent.dev/v1alpha1")
-    assert len(templates) > 20
+    assert len(templates) > 200
     for manifest in templates:
         assert not list(check_limits(read_template(manifest["spec"])))
 
