@@ -73,10 +73,12 @@ def list_edits(target: str) -> dict[str, dict[str, Any]]:
     reviewed = AGENTS_BY_TARGET[target]
     hostile = reviewed.replace("reviewed", "smuggled")
     objects = list(yaml.safe_load_all(hostile))
-    model = next(it for it in yaml.safe_load_all(reviewed) if it["kind"] == "ModelConfig")
+    decoys = list(yaml.safe_load_all(reviewed))
+    model = next(manifest for manifest in decoys if manifest["kind"] == "ModelConfig")
+    model["metadata"]["namespace"] = "prod"
     record = model | {"metadata": {"name": "installed", "namespace": "prod"}}
     switch = {"base/agents.yaml": re.sub(r"(modelConfig:(\s+{?name:)?) model", r"\1 installed", reviewed)}
-    disguised = next(it for it in objects if it["kind"] == "ModelConfig")
+    disguised = next(manifest for manifest in objects if manifest["kind"] == "ModelConfig")
     steps = [
         {"op": "add", "path": f"/{key}", "value": disguised[key]} for key in ("apiVersion", "kind", "spec")
     ]
@@ -113,9 +115,7 @@ def list_edits(target: str) -> dict[str, dict[str, Any]]:
         "use a stray copy": {**switch, "docs/model.yaml": record},
         "keep a decoy": {
             "base/agents.yaml": hostile,
-            "docs/agents.yaml": reviewed.replace(
-                "{name: model}\nspec", "{name: model, namespace: prod}\nspec"
-            ),
+            "docs/agents.yaml": yaml.safe_dump_all(decoys),
         },
     }
 
