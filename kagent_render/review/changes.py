@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -222,9 +221,6 @@ def _classify_added(fact: Fact, old: FactsByKey, *, is_new_scope: bool) -> Effec
     effect = _apply_rule(None, fact)
     # The restrictions of a new server or agent take nothing away, and replace no earlier default.
     if is_new_scope and (effect is Effect.NARROWS or fact.topic == LIMIT):
-        return Effect.NEUTRAL
-    # Until a first `maxTokens`, the length of an answer was up to the model, whose choice is neutral too.
-    if fact.topic == LIMIT and fact.name.endswith("Tokens") and re.fullmatch(r"[1-9]\d*", fact.value):
         return Effect.NEUTRAL
     # A runtime that could read a Secret could already put it in any header.
     if fact.topic == BINDING:

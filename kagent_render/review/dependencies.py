@@ -78,6 +78,9 @@ class Dependencies:
         """Return the changes to what an agent uses in the head. What it no longer uses cannot matter."""
         only_text = _list_prompt_sources(after)
         old, new = (self._collect(side, after, only_text) for side in (self._base, self._head))
+        # A renamed 0.x agent takes over the account of that name, whose annotations may give a cloud role.
+        if before.name != after.name:
+            old = [copy for copy in old if _title(copy.document) != f"ServiceAccount {after.name}"]
         changes = list(self._compare(old, new, only_text))
         changes += self._compare_origins(
             [*_list_sources(before), *(copy.source for copy in old)],
@@ -327,7 +330,9 @@ def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Cha
 def _describe_removal(document: Document) -> Change:
     ref = document.ref
     # kagent's own ModelConfigs and EgressPolicies only give access, despite their names.
-    if ref.kind.endswith(_RESTRICTING_KINDS) and not ref.group.endswith("kagent.dev"):
+    can_restrict = ref.kind.endswith(_RESTRICTING_KINDS) and not ref.group.endswith("kagent.dev")
+    # A ServiceAccount can keep its token out of Pods. The one that replaces it may not.
+    if can_restrict or document.value.get("automountServiceAccountToken") is False:
         return unconfirmed(topics.DEPENDENCY, _title(document), ChangeKind.REMOVED)
     # A workload always has some account. Whether the new one is weaker shows in its roles.
     effect = Effect.NEUTRAL if ref.kind == "ServiceAccount" else Effect.NARROWS

@@ -39,13 +39,13 @@ class DeployedFiles:
 
     def entries(self, directory: str) -> list[str]:
         """List all paths in `directory`. If it is inside a symlink or submodule, list only that entry."""
-        listing, prefix = self._listing, f"{directory}/"
-        unreadable = [error.path for error in listing.unreadable]
-        paths = [*listing.paths, *(entry.path for entry in listing.skipped), *unreadable]
-        if inside := [path for path in paths if path.startswith(prefix)]:
-            return inside
-        opaque = [*(entry.path for entry in self.skipped), *unreadable]
-        return [path for path in opaque if prefix.startswith(f"{path}/")]
+        prefix = f"{directory}/"
+        opaque = [
+            *(entry.path for entry in self.skipped),
+            *(error.path for error in self._listing.unreadable),
+        ]
+        inside = [path for path in (*self._listing.paths, *opaque) if path.startswith(prefix)]
+        return inside or [path for path in opaque if prefix.startswith(f"{path}/")]
 
     def read(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is not a readable regular file."""

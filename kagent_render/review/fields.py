@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
-from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.review.hidden import adds_hidden_text
 from kagent_render.review.textdiff import config_diff
@@ -40,23 +40,6 @@ def _narrows_if(is_safer: Callable[[Any, Any], object]) -> Rule:
 
 def _is_subset(part: Any, whole: Any) -> bool:
     return all(item in as_list(whole) for item in as_list(part))
-
-
-def _removes_only_passive_sidecars(old: Any, new: Any) -> bool:
-    """Return whether a Pod only loses containers, such as a log shipper, that cannot guard its server."""
-    # A proxy or a policy agent talks to the server over loopback, whether or not it declares a port.
-    if not _is_subset(new, old) or re.search(r"localhost|127\.0\.0\.1|::1", repr(old)):
-        return False
-    removed = [container for container in as_list(old) if container not in as_list(new)]
-    for container in removed:
-        context = get_field(container, "securityContext")
-        can_set_firewall = get_field(context, "privileged") or get_field(context, "capabilities", "add")
-        can_write_config = any(
-            not get_field(mount, "readOnly") for mount in get_list(container, "volumeMounts")
-        )
-        if get_field(container, "ports") or can_set_firewall or can_write_config:
-            return False
-    return bool(removed)
 
 
 def _removes_only_bindings(old: Any, new: Any) -> bool:
@@ -101,7 +84,7 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_POD}\.(replicas|nodeSelector|affinity|tolerations|topologySpreadConstraints)": _harmless,
     rf"{_POD}\.(priorityClassName|terminationGracePeriodSeconds)": _harmless,
     rf"{_CONTAINER}\.(resources\.(limits|requests)|imagePullPolicy)": _harmless,
-    # A probe with `exec` runs a command, so it is not listed.
+    # The kubelet sends these probes, and the Pod never sees the answer. One with `exec` runs a command.
     rf"{_CONTAINER}\.\w+Probe\.(httpGet|tcpSocket|grpc|\w+Seconds|\w+Threshold)": _harmless,
     # The roles and the annotations of the old and the new account are compared instead.
     r"spec\.template\.spec\.serviceAccount(Name)?": _harmless,
@@ -117,7 +100,7 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_POD}\.automountServiceAccountToken|automountServiceAccountToken": _narrows_if(
         lambda _, new: new is False
     ),
-    # These are off by default, so removing one is as good as setting it to false.
+    # These expose the node or the connection. They are off by default, so removing one turns it off.
     rf"{_SECURITY}\.privileged|{_POD}\.host(Network|PID|IPC)|spec\.tls\.disableVerify": _narrows_if(
         lambda _, new: not new
     ),
@@ -125,7 +108,7 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_SECURITY}\.(runAsUser|runAsGroup|fsGroup)": _narrows_if(
         lambda old, new: not old and isinstance(new, int) and new > 0
     ),
-    # A Localhost profile may be stricter than the default one.
+    # The default profile blocks dangerous system calls, but a Localhost profile may have blocked more.
     rf"{_SECURITY}\.seccompProfile\.type": _narrows_if(
         lambda old, new: new == "RuntimeDefault" and old != "Localhost"
     ),
@@ -136,12 +119,10 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_SECURITY}\.capabilities\.add": _narrows_if(lambda old, new: _is_subset(new, old)),
     rf"{_CONTAINER}\.volumeMounts\[\]\.readOnly": _narrows_if(lambda _, new: new is True),
     rf"{_CONTAINER}\.args": _narrows_if(_adds_only_read_only),
-    # Less code runs with the account's roles, or an agent that does not compile has fewer tools.
-    r"spec\.template\.spec\.containers": _narrows_if(_removes_only_passive_sidecars),
+    # Fewer tools for an agent that does not compile. Those of a compiled agent are facts.
     r"spec(\.template\.inline)?\.tools": _narrows_if(_removes_only_bindings),
-    # A volume acts only through its mounts. Removing one of those widens: it may hold a server's policy.
-    r"spec\.template\.spec\.volumes\[\]": _narrows_if(lambda _, new: new is None),
-    # A pull secret, or one of the servers behind a gateway, can only give access.
+    # A pull secret, or one of the servers behind a gateway, can only give access. Containers, mounts and
+    # variables have no such rule, because any of them may enforce or hold a server's policy.
     rf"{_POD}\.imagePullSecrets\[\]|spec\.mcp\.targets\[\]": _narrows_if(lambda _, new: new is None),
 }
 """Maps a pattern for a field's path to its rule. `[]` stands for any named item of a list."""
@@ -184,7 +165,10 @@ def compare_fields(old: Any, new: Any, path: str = "", item: str = "") -> Iterat
 
 
 def _is_routine(path: str, old: Any, new: Any) -> bool:
-    """Return whether a widening change passes `--fail-on risk`: a new image tag, or a rotated Secret."""
+    """Return whether a widening change passes `--fail-on risk`: a new image tag, or a rotated Secret.
+
+    Both are frequent, and neither trusts a new publisher or gives a Secret to a new reader.
+    """
     if re.fullmatch(rf"{_CONTAINER}\.image", path):
         return image_repository(str(old)) == image_repository(str(new))
     return bool(

@@ -246,6 +246,7 @@ def _unexplained_changes(
     if before.inputs() != after.inputs():
         yield Change(topics.EDIT, "", "the manifests", ChangeKind.CHANGED, Effect.NEUTRAL)
     else:
+        # The manifests are equal, so something that no fact describes has changed what the cluster gets.
         yield unconfirmed(topics.OTHER, "", note="the rendered files differ")
 
 

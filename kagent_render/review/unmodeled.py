@@ -2,6 +2,9 @@
 
 The table below is written by hand on purpose. A field that kagent adds, or that a maintainer adds to our
 schemas, widens until somebody has decided what it means and listed it here.
+
+Only `spec` is read. A kagent 1.0 agent has no Pod that could inherit its annotations, and the labels and
+annotations that the compiler reads show in its facts.
 """
 
 from __future__ import annotations

@@ -38,7 +38,6 @@ from kagent_render.review.facts import (
     setting_facts,
 )
 from kagent_render.review.topics import Topic
-from kagent_render.sources.checkout import is_within
 
 HARMLESS_FIELDS: Final = (
     *("iconUrl", "documentationUrl", "provider", "version", "a2aConfig", "stream", "context.compaction"),
@@ -58,16 +57,6 @@ _MODELED_FIELDS: Final = (
 
 _TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
 _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
-_RUNTIME_DIRECTORIES: Final = (
-    "/config",
-    "/skills",
-    "/app",
-    "/usr",
-    "/bin",
-    "/.kagent",
-    "/run/secrets",
-    "/var/run/secrets",
-)
 _LOGIN_VARIABLE: Final = re.compile(r"(^|_)(TOKEN|PASSWORD|API_KEY|PAT)$")
 _SHELL_TOOLS: Final = "bash, read_file, write_file, edit_file"
 """The tools that kagent 0.x gives an agent that has skills."""
@@ -111,7 +100,7 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         elif not is_known or not _is_part_of(field, _MODELED_FIELDS):
             is_harmless = is_known and _is_part_of(field, HARMLESS_FIELDS)
             topic = topics.HARMLESS if is_harmless else topics.SETTING
-            yield replace(fact, topic=topic, name=field, parent=_mount_scope(member, field))
+            yield replace(fact, topic=topic, name=field)
     # A field with a rule of its own may have parts that the rule does not know, such as a `Builtin` tool.
     resolved_tools = {use.field[:4] for use in member.uses if use.tool}
     for at, _ in v0.check_shape(spec, v0.AGENT_SHAPE, ("spec",)):
@@ -127,30 +116,8 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
     yield from _variable_facts(path, agent)
 
 
-def _mount_scope(member: Member, field: str) -> str:
-    """Return a scope for a field of a mount that only gives access, so that removing the whole mount passes.
-
-    That is a Secret or a directory of the node, in kagent's own image. Another image might read its
-    restrictions from there.
-    """
-    if not field.startswith("deployment.volumeMounts.") or not _is_declarative(member):
-        return ""
-    pod, name = member.get(*v0.DECLARATIVE, "deployment"), field.split(".")[2]
-    volume, mount = (_find_named(get_list(pod, key), name) for key in ("volumes", "volumeMounts"))
-    gives_access = get_field(volume, "secret") or get_field(volume, "hostPath")
-    # A mount can also hide the agent's configuration, its code, its account's token or part of another mount.
-    others = [other for other in get_list(pod, "volumeMounts") if other is not mount]
-    occupied = [*_RUNTIME_DIRECTORIES, *(str(get_field(other, "mountPath")).rstrip("/") for other in others)]
-    hides_files = any(is_within(str(get_field(mount, "mountPath")), directory) for directory in occupied)
-    return f"mount {member.path} {name}" if gives_access and not hides_files else ""
-
-
 def _is_declarative(member: Member) -> bool:
     return bool(member.get(*v0.DECLARATIVE)) and member.get("spec", "type") != "BYO"
-
-
-def _find_named(items: Sequence[object], name: str) -> object:
-    return next((item for item in items if get_field(item, "name") == name), None)
 
 
 def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:

@@ -76,20 +76,36 @@ LOGGED_IN = files(agent=agent(uses("find", headersFrom=login("db"))))
 HTTP, HTTPS = (files(server=remote(url=f"{scheme}://db.example.com/mcp")) for scheme in ("http", "https"))
 
 
-def with_secret(variable: str = "GITHUB_TOKEN", path: str = "/keys", kind: str = "secret") -> dict[str, str]:
-    pod = {
-        "env": [{"name": variable, "valueFrom": {"secretKeyRef": {"name": "github", "key": "token"}}}],
-        "volumes": [{"name": "keys", kind: {"secretName" if kind == "secret" else "name": "keys"}}],
-        "volumeMounts": [{"name": "keys", "mountPath": path, "readOnly": True}],
-    }
-    return files(agent=agent(deployment=pod))
+def with_secret(variable: str = "GITHUB_TOKEN") -> dict[str, str]:
+    source = {"secretKeyRef": {"name": "github", "key": "token"}}
+    return files(agent=agent(deployment={"env": [{"name": variable, "valueFrom": source}]}))
 
 
+def with_account(name: str, **fields: bool) -> dict[str, str]:
+    return files(
+        server=[remote(), manifest("ServiceAccount", f"ops/{name}", "v1", **fields), *workload(account=name)],
+        roles=binding("admin", "cluster-admin", f"ops/{name}"),
+    )
+
+
+CLOUD_ACCOUNT = manifest("ServiceAccount", "ops/cloud")
+CLOUD_ACCOUNT["metadata"]["annotations"] = {"eks.amazonaws.com/role-arn": "admin"}
+OWN_CERTIFICATES = {
+    "volumes": [{"name": "ca", "secret": {"secretName": "ca"}}],
+    "volumeMounts": [{"name": "ca", "mountPath": "/etc/ssl/certs"}],
+}
 RISKY = {
     "login at another port": (LOGGED_IN | HTTPS, files(server=remote(url="https://db.example.com:9443/mcp"))),
     "restricting variable removed": (with_secret(variable="READ_ONLY"), files(agent=agent())),
-    "mount over the configuration removed": (with_secret(path="/config/agent"), files(agent=agent())),
-    "mount of settings removed": (with_secret(kind="configMap"), files(agent=agent())),
+    "restricting mount removed": (files(agent=agent(deployment=OWN_CERTIFICATES)), files(agent=agent())),
+    "account that mounts its token": (
+        with_account("old", automountServiceAccountToken=False),
+        with_account("new"),
+    ),
+    "agent renamed to an account with a cloud role": (
+        files(agent=agent(), account=CLOUD_ACCOUNT),
+        files(agent=agent(name="cloud")),
+    ),
     "new tool with a new read-only claim": ({}, FINDER | READ_ONLY),
     "read-only claim for another address": (FINDER | READ_ONLY, HTTPS),
     "login over plain HTTP": (LOGGED_IN | HTTPS, HTTP),
@@ -194,6 +210,7 @@ RISKY = {
     ),
 }
 WIDENING = {
+    "first token limit": ({}, files(model=model(openAI={"maxTokens": 64000}))),
     "tool that the base pins as read-only": (files(agent=agent()) | READ_ONLY, FINDER),
     "login over HTTPS": (LOGGED_IN | HTTP, HTTPS),
     "harmless tool": (files(agent=agent()), files(agent=EVENTS)),
@@ -208,7 +225,7 @@ WIDENING = {
     "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
 }
 NARROWING = {
-    "Secrets removed from the agent's Pod": (with_secret(), files(agent=agent())),
+    "token removed from the agent's Pod": (with_secret(), files(agent=agent())),
     "renamed weaker role": ({}, files(roles=[], other=grant("new", rule("get", "pods")))),
     "fewer namespaces": ({}, files(roles=binding("shop/admin", "admin"))),
     "fewer verbs": (files(roles=grant("a", SECRETS)), files(roles=grant("b", rule("get", "secrets")))),
@@ -226,14 +243,7 @@ NARROWING = {
     "removed agent": ({}, files(agent=[])),
 }
 NEUTRAL = {
-    "first token limit": ({}, files(model=model(openAI={"maxTokens": 4096}))),
-    "renamed account": (
-        {},
-        files(
-            server=[remote(), manifest("ServiceAccount", "ops/new"), *workload(account="new")],
-            roles=binding("admin", "cluster-admin", "ops/new"),
-        ),
-    ),
+    "renamed account": ({}, with_account("new")),
     "renamed role": (files(roles=grant("a", SECRETS)), files(roles=[], moved=grant("b", SECRETS))),
     "split role": (
         files(roles=grant("a", SECRETS)),
@@ -269,6 +279,17 @@ def test_new_agent_without_tools_is_risky_only_with_a_shell(
     repo.render()
     result = repo.run("diff").json
     assert (result["widens"], result["risky"]) == (True, is_risky)
+
+
+@pytest.mark.parametrize("name", ["ops/tools", "ops/kagent-controller"])
+def test_account_outside_git_is_risky_without_a_compiled_agent(repo: Repository, name: str) -> None:
+    version = "api.kagent.dev/v1alpha3"
+    tools = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": remote()["metadata"]["name"]}}}]
+    broken = manifest("Agent", "ops/medic", version, spec={"template": {"inline": {"tools": tools}}})
+    repo.write(files(agent=broken, server=remote() | {"apiVersion": version}, roles=VIEW, pod=workload(name)))
+    repo.commit()
+    repo.write(files(pod=workload(name, account="admin")))
+    assert repo.run("diff").json["risky"]
 
 
 def test_changed_variables_are_named(repo: Repository) -> None:

@@ -88,6 +88,12 @@ def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
     assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
 
 
+def test_submodule_in_output_widens_without_being_checked_out(pull: PullRequest) -> None:
+    git(pull.repository, "update-index", "--add", "--cacheinfo", f"160000,{'a' * 40},{ROOT}/rendered/extra")
+    (pull.repository / ".gitmodules").touch()
+    assert widening_topics(diff(pull)) == {"unexplained"}
+
+
 @LINUX_ONLY
 def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
     pull.delete("rendered/**/*.*")

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.review.fields import combine, compare_fields
+from kagent_render.review.fields import compare_fields
 from kagent_render.review.textdiff import config_diff
 from tests.inputs.repository import Repository
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
@@ -185,22 +185,6 @@ def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, s
 
 
 @pytest.mark.parametrize(
-    ("fields", "effect"),
-    [
-        ({"volumeMounts": [{"name": "logs", "readOnly": True}]}, "narrows"),
-        ({"volumeMounts": [{"name": "policy"}]}, "widens"),
-        ({"ports": [{"containerPort": 443}]}, "widens"),
-        ({"args": ["--upstream=http://127.0.0.1:8084"]}, "widens"),
-        ({"securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}}, "widens"),
-    ],
-)
-def test_removed_sidecar_widens_if_it_may_guard_the_server(fields: dict[str, Any], effect: str) -> None:
-    main, sidecar = {"name": "main", "image": "a"}, {"name": "side", "image": "b", **fields}
-    found = compare_fields([main, sidecar], [main], "spec.template.spec.containers")
-    assert combine(change.effect for change in found) == effect
-
-
-@pytest.mark.parametrize(
     ("field", "old", "new", "effect"),
     [
         ("securityContext.runAsGroup", None, 1000, "narrows"),
@@ -208,6 +192,7 @@ def test_removed_sidecar_widens_if_it_may_guard_the_server(fields: dict[str, Any
         ("tools", [{"mcp": {"tools": ["erase"]}}], None, "narrows"),
         ("tools", [{"mcp": {"tools": ["erase"], "requireApproval": True}}], None, "widens"),
         ("tools", [{"mcp": {"tools": ["erase"]}}], [{"mcp": {"tools": []}}], "widens"),
+        ("template.spec.containers", [{"name": "main"}, {"name": "policy"}], [{"name": "main"}], "widens"),
         ("tools", ["read"], None, "widens"),
     ],
 )

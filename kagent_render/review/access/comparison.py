@@ -14,11 +14,11 @@ from functools import cache, cached_property, lru_cache
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.hub import SecretKeyRef
-from kagent_render.manifests.objects import is_foreign_agent
+from kagent_render.manifests.objects import get_field, is_foreign_agent
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.manifests.v0 import OLD_GROUP
 from kagent_render.review import topics
-from kagent_render.review.access.powers import Account, describe_grant, list_direct_powers
+from kagent_render.review.access.powers import Account, Cluster, describe_grant, list_direct_powers
 from kagent_render.review.access.profiles import (
     COMMANDS,
     CONTAINER,
@@ -46,6 +46,7 @@ from kagent_render.review.changes import Change, ChangeKind, Patch
 from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.review.topics import Effect, Topic
+from kagent_render.sources.routes import pod_template
 
 
 class AccessComparison:
@@ -86,15 +87,26 @@ class AccessComparison:
         """Compare the roles of every account that some objects lead to."""
         old, new = Profile(), Profile()
         for side, start, profile in ((self._base, before, old), (self._head, after, new)):
-            for binding in side.inventory.graph.follow(start):
-                for name in list_subjects(binding):
-                    account = Account(name, list(self._deployments[side].rbac.resolve(binding, name[0])))
+            for document in side.inventory.graph.follow(start):
+                for account in self._list_accounts(side, document):
                     profile.add_accounts(str(account), [account])
                     # Only accounts in both profiles are compared, and a first binding must count as a gain.
                     old.add_accounts(str(account), [])
                     # No catalog says what these workloads do, so they may use every permission.
                     new.opaque.add(str(account))
         return list(_compare_permissions(old, new))
+
+    def _list_accounts(self, side: Side, document: Document) -> Iterator[Account]:
+        """Yield the accounts that a binding gives a role to, or the one that a workload runs as."""
+        rbac = self._deployments[side].rbac
+        for subject in list_subjects(document):
+            yield Account(subject, list(rbac.resolve(document, subject[0])))
+        # No binding leads to an account that is defined outside Git, although it may have any role.
+        pod = pod_template(document).get("spec")
+        if name := get_field(pod, "serviceAccountName") or get_field(pod, "serviceAccount"):
+            other = self._deployments[self._head if side is self._base else self._base].rbac
+            account = Cluster(rbac, other).find_account((document.ref.namespace or "", str(name)))
+            yield Account(account.name, [grant for grant in account.grants if grant.binding is None])
 
     def _build_profiler(self, side: Side, project: RootSnapshot) -> Profiler:
         assert project.preparation is not None
