@@ -65,6 +65,6 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
         return "no agents"
     if stale:
         return f"{stale} of {subjects} not current"
-    if any(diagnostic.is_error for diagnostic in report.diagnostics):
+    if not report.ok:
         return f"{subjects} checked"
     return f"{subjects} verified" if verified else f"{subjects} current"

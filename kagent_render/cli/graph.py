@@ -114,7 +114,7 @@ def _keep_affected(overview: Overview, impact: Impact) -> Overview:
     return replace(
         overview,
         pairs=tuple(view for view in overview.pairs if view.pair in impact),
-        agents=tuple(view for view in overview.agents if view.agent in impact),
+        platform_agents=tuple(view for view in overview.platform_agents if view.agent in impact),
         marked=mark_affected(impact),
     )
 
@@ -122,7 +122,7 @@ def _keep_affected(overview: Overview, impact: Impact) -> Overview:
 def _overview_lines(overview: Overview, style: Style, brief: bool) -> Iterator[str]:
     """Format each agent and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
     drawn = [_pair_lines(pair, overview.names[pair.pair], style, brief=brief) for pair in overview.pairs]
-    drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.agents]
+    drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.platform_agents]
     for index, lines in enumerate(drawn):
         if index and not brief:
             yield ""
@@ -223,7 +223,7 @@ def _overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
     document: dict[str, Any] = {"pairs": [], "platformAgents": []}
     for overview in overviews:
         document["pairs"] += map(_pair_json, overview.pairs)
-        document["platformAgents"] += map(_platform_json, overview.agents)
+        document["platformAgents"] += map(_platform_json, overview.platform_agents)
     return document
 
 

@@ -26,6 +26,7 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
     format_prepared,
     print_agents,
+    print_hint,
     print_removals,
     print_reports,
 )
@@ -62,16 +63,9 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     """
     if options.locked:
         sys.exit(run_check(options))
-    sys.exit(run_render(options, keep_going=keep_going, exit_code=exit_code, allow_empty=allow_empty))
-
-
-def run_render(
-    options: CliOptions, *, keep_going: bool = False, exit_code: bool = False, allow_empty: bool = False
-) -> ExitCode:
-    """Render the projects at the PATH argument, print the results and return the exit code."""
     reports, stopped = render_roots(options, keep_going=keep_going, allow_empty=allow_empty)
     _print_results(reports, options, stopped=stopped, exit_code=exit_code)
-    return _exit_code(reports, exit_code=exit_code)
+    sys.exit(_exit_code(reports, exit_code=exit_code))
 
 
 def render_roots(
@@ -171,7 +165,7 @@ def _format_staging_summary(report: ProjectReport) -> str:
 def _print_unstaged(report: ProjectReport, options: CliOptions) -> None:
     """List the output files that need to be staged."""
     paths = report.unstaged or ()
-    shown = paths if options.verbose or len(paths) <= _MAX_LISTED_PATHS else paths[:_MAX_LISTED_PATHS]
+    shown = paths if options.verbose else paths[:_MAX_LISTED_PATHS]
     style = Style(options.color)
     for path in shown:
         if path not in report.changed:
@@ -194,8 +188,7 @@ def _print_staging_hint(report: ProjectReport, options: CliOptions) -> None:
     step = _git_add_hint(report, report.unstaged, output)
     if Path(os.environ.get("GIT_INDEX_FILE", "")).name.startswith(_PARTIAL_INDEX_PREFIX):
         step += f", then commit without paths or include `{output}` in them"
-    hint = Style(options.color).hint("hint")
-    click.echo(f"  {hint}: {step}", err=True, color=options.color)
+    print_hint(step, options)
 
 
 def _git_add_hint(report: ProjectReport, paths: Sequence[str], output: str) -> str:

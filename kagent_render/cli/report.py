@@ -134,10 +134,10 @@ def print_json(reports: Sequence[ProjectReport]) -> None:
 def subjects_to_json(reports: Sequence[ProjectReport]) -> dict[str, Any]:
     """Return the part of a command's JSON output that lists agents, PlatformAgents and AgentPlugins."""
     subject: dict[str, Any] = {"pairs": [_agent_to_json(pair) for report in reports for pair in report.pairs]}
-    agents = [_agent_to_json(agent) for report in reports for agent in report.platform_agents]
+    platform_agents = [_agent_to_json(agent) for report in reports for agent in report.platform_agents]
     plugins = [_plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)]
-    if agents or plugins:
-        subject |= {"platformAgents": agents, "agentPlugins": plugins}
+    if platform_agents or plugins:
+        subject |= {"platformAgents": platform_agents, "agentPlugins": plugins}
     if removed := [str(owner) for report in reports for owner in report.removed_agents]:
         subject["removed"] = removed
     return subject
@@ -188,11 +188,13 @@ def _plugin_statuses(report: ProjectReport) -> list[tuple[PluginStatus, Compiled
     """Return each AgentPlugin's status with its PlatformAgent, sorted by namespace and name."""
     if report.compilation is None:
         return []
-    agents = report.compilation.preparation.platform_agents
-    statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in agents.orphans]
+    platform_agents = report.compilation.preparation.platform_agents
+    statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [
+        (status, None) for status in platform_agents.orphans
+    ]
     statuses += [
         (status, outcome.compiled)
-        for outcome in agents.outcomes
+        for outcome in platform_agents.outcomes
         if outcome.compiled
         for status in outcome.compiled.statuses
     ]
@@ -272,17 +274,21 @@ def _relative_to_cwd(path: str, root: Root) -> str:
     return path if path.startswith("<") else os.path.relpath(root.directory / path)
 
 
-def format_subject_counts(pairs: int, agents: int) -> str:
+def format_subject_counts(pairs: int, platform_agents: int) -> str:
     """Format counts such as "2 agents and 1 platform agent", omitting a count of zero."""
-    parts = [plural(count, noun) for count, noun in ((pairs, "agent"), (agents, "platform agent")) if count]
+    parts = [
+        plural(count, noun)
+        for count, noun in ((pairs, "agent"), (platform_agents, "platform agent"))
+        if count
+    ]
     return " and ".join(parts) or "no agents"
 
 
 def format_prepared(report: ProjectReport) -> str:
     """Count the agents that were rendered, for example as "2 agents prepared"."""
     groups = (report.pairs, report.platform_agents)
-    pairs, agents = (sum(agent.revision is not None for agent in group) for group in groups)
-    return f"{format_subject_counts(pairs, agents)} prepared"
+    pairs, platform_agents = (sum(agent.revision is not None for agent in group) for group in groups)
+    return f"{format_subject_counts(pairs, platform_agents)} prepared"
 
 
 def print_summary(
@@ -303,7 +309,7 @@ def format_summary_line(
 ) -> str:
     """Format a summary line: a status mark, the text, and the number of errors and warnings."""
     totals = format_counts(report.diagnostics, notes_hidden=not options.verbose)
-    failed = stopped or any(diagnostic.is_error for diagnostic in report.diagnostics)
+    failed = stopped or not report.ok
     mark = style.bad("✗") if failed else style.good("✓")
     prefix = f"{printable(os.path.relpath(report.root.directory))}: " if named else ""
     return f"{mark} {prefix}{text}{f' ({totals})' if totals else ''}"
@@ -327,6 +333,11 @@ def print_removals(report: ProjectReport, options: CliOptions) -> None:
     names, label = report.names, Style(options.color).bad("removed")
     for owner in report.removed_agents:
         click.echo(f"{label} {names.format(owner)}", err=True, color=options.color)
+
+
+def print_hint(text: str, options: CliOptions) -> None:
+    """Print the next step for the user to stderr."""
+    click.echo(f"  {Style(options.color).hint('hint')}: {text}", err=True, color=options.color)
 
 
 def describe_binding(isolation: Isolation, template: str) -> str:

@@ -13,7 +13,7 @@ from kagent_render.cli.options import (
     shared_options,
 )
 from kagent_render.cli.progress import show_progress
-from kagent_render.cli.report import print_diagnostics, print_document, print_summary
+from kagent_render.cli.report import print_diagnostics, print_document, print_hint, print_summary
 from kagent_render.common.console import Command, path_option, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -102,6 +102,4 @@ def _print_result(result: UpgradeResult, options: CliOptions) -> None:
         update.root.directory / place.path for update in result.updates for place in update.pin.occurrences
     )
     if result.written and not all(path.resolve().is_relative_to(options.path.resolve()) for path in edited):
-        hint = Style(options.color).hint("hint")
-        text = "files outside this directory changed; render any other projects that use them"
-        click.echo(f"  {hint}: {text}", err=True, color=options.color)
+        print_hint("files outside this directory changed; render any other projects that use them", options)

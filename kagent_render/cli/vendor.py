@@ -19,7 +19,7 @@ from kagent_render.cli.options import (
     source_options,
 )
 from kagent_render.cli.progress import show_progress
-from kagent_render.cli.report import print_diagnostics, print_document, print_summary
+from kagent_render.cli.report import print_diagnostics, print_document, print_hint, print_summary
 from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import format_size, plural
@@ -158,5 +158,4 @@ def _print_staging_hint(root: VendoredRoot, options: CliOptions) -> None:
     """Suggest `git add --force`, because artifacts may contain files that match `.gitignore`."""
     if root.written and root.changed and root.root.repository is not None:
         location = printable(os.path.relpath(root.root.directory / STORE_DIRECTORY))
-        hint = Style(options.color).hint("hint")
-        click.echo(f"  {hint}: stage it with `git add --force {location}`", err=True, color=options.color)
+        print_hint(f"stage it with `git add --force {location}`", options)

@@ -181,7 +181,7 @@ class _WatchSession:
             self._print_new(report)
             if not stopped:
                 print_removals(report, self._options)
-            failed = stopped or any(diagnostic.is_error for diagnostic in report.diagnostics)
+            failed = stopped or not report.ok
             if changed and len(reports) > 1 and not failed and not report.changed:
                 unchanged += 1
                 continue

@@ -314,7 +314,3 @@ class OutputDirectory(OutputReader, Protocol):
     def remove_directory(self, path: str) -> bool:
         """Remove a directory if it is empty, and return whether it is now absent."""
         ...
-
-    def remove_tree(self, path: str) -> None:
-        """Remove a path recursively, without following symbolic links."""
-        ...

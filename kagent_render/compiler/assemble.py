@@ -225,9 +225,8 @@ def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]
         variable, chosen_by = model.variable, model.chosen_by
         other = first.setdefault(variable.name, variable)
         if other.value != variable.value and variable.name not in overridden:
-            yield chosen_by.document.diagnostic(
+            yield chosen_by.diagnostic(
                 Reason.CREDENTIAL_UNSUPPORTED,
-                chosen_by.field,
                 f"`{variable.name}` has conflicting values in one sandbox, from"
                 f" {_describe_origin(variable)} and from {_describe_origin(other)}",
                 hint=f"use the same ModelConfig settings as the parent, or {chosen_by.isolation_hint}",
@@ -249,6 +248,4 @@ def _variable_diagnostic(
     severity: Severity = Severity.ERROR,
 ) -> Diagnostic:
     assert variable.origin is not None
-    return variable.origin.document.diagnostic(
-        reason, variable.origin.field, message, hint=hint, severity=severity
-    )
+    return variable.origin.diagnostic(reason, message, hint=hint, severity=severity)

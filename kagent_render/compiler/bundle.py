@@ -125,6 +125,11 @@ class AgentConfiguration:
         """The field that references the agent's ModelConfig."""
         return Provenance(self.template.document, ("spec", "modelConfig", "name"))
 
+    @property
+    def mcp_tools(self) -> list[McpTool]:
+        """The agent's own bindings of MCP servers, without those of its sub-agents."""
+        return [tool for tool in self.tools if isinstance(tool, McpTool)]
+
     def members(self) -> tuple[AgentConfiguration, ...]:
         """Return this agent, then its Shared sub-agents in the order of `spec.tools`."""
         return (self, *(member for child in self.children for member in child.members()))
@@ -157,6 +162,11 @@ class Bundle:
         """The models of the sandbox's agents, followed by the models for memory and compaction."""
         of_agents = filter(None, (member.optional_provider for member in self.agent.members()))
         return (*of_agents, *(model.provider for model in self.harness_models))
+
+    @property
+    def mcp_tools(self) -> list[McpTool]:
+        """The bindings of MCP servers of all agents in the sandbox."""
+        return [tool for member in self.agent.members() for tool in member.mcp_tools]
 
     @property
     def calls_controller(self) -> bool:

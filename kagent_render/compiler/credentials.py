@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters.base import Adapter
 from kagent_render.compiler.adapters.checks import is_header_name
-from kagent_render.compiler.bundle import Bundle, McpTool
+from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.egress import EgressUse, describe_object, egress_uses, model_uses, server_uses
 from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.mcp import ResolvedServer, credential_env
@@ -61,7 +61,6 @@ FRAMING_HEADERS: Final = frozenset(
 """Headers that cannot carry an injected Secret: routing, framing and hop-by-hop ones (RFC 9110 §7.6.1)."""
 
 _SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
-_SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
 _BEARER = "AWS_BEARER_TOKEN_BEDROCK"
 _OTHER_PROVIDER = "use a different model provider"
 _TOKEN_IN_SECRET = f"set `apiKeySecret` to a Secret with the key `{_BEARER}`"
@@ -174,6 +173,7 @@ def bind_credentials(
         _keep_valid(policy_headers(bundle), bundle.namespace, diagnostics), scope
     )
     diagnostics += conflicts
+    # The gateway has one value per host and header, so the key of a model or server wins over a policy's.
     for key, use in granted.items():
         if bound.setdefault(key, use) is use:
             sent.append(use)
@@ -184,9 +184,7 @@ def bind_credentials(
     admitted, excess = _limit_headers(bound)
     # Warnings go last, so that deduplication prefers an error at the same field.
     diagnostics += (*excess, *_check_plaintext(sent))
-    variables = _variables_by_header(sent, scope)
-    bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
-    return tuple(bindings), deduplicate(diagnostics)
+    return tuple(_make_bindings(admitted, sent, scope)), deduplicate(diagnostics)
 
 
 def _keep_valid(
@@ -203,9 +201,8 @@ def _keep_valid(
 
 
 def _overridden_warning(use: SecretHeader, winner: SecretHeader) -> Diagnostic:
-    return use.origin.document.diagnostic(
+    return use.origin.diagnostic(
         Reason.FIELD_IGNORED,
-        use.origin.field,
         f"this credential is not sent, because {describe_object(winner.origin)} also sets header"
         f" `{use.header}` on `{use.destination.host}`",
         hint="remove `authentication`, or use another header or host name",
@@ -281,15 +278,15 @@ def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str,
     return {**header, "actorJwt": jwt}
 
 
-def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) -> CredentialBinding:
-    return CredentialBinding(*key, use.prefix, tuple(sorted(variables)), use.secret)
-
-
-def _variables_by_header(uses: Iterable[SecretHeader], scope: Scope) -> Mapping[tuple[str, str], set[str]]:
-    found: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
-    for use in uses:
-        found[scope(use.destination), use.header].add(use.variable)
-    return found
+def _make_bindings(
+    bound: BoundHeaders, sent: Iterable[SecretHeader], scope: Scope
+) -> Iterator[CredentialBinding]:
+    # A model and an MCP server on one host may read the same Secret from different variables.
+    variables: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+    for use in sent:
+        variables[scope(use.destination), use.header].add(use.variable)
+    for key, use in sorted(bound.items()):
+        yield CredentialBinding(*key, use.prefix, tuple(sorted(variables[key])), use.secret)
 
 
 def _merge_headers(
@@ -461,9 +458,7 @@ def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Itera
 
 
 def _bundle_servers(bundle: Bundle) -> Iterator[ResolvedServer]:
-    return (
-        tool.server for member in bundle.agent.members() for tool in member.tools if isinstance(tool, McpTool)
-    )
+    return (tool.server for tool in bundle.mcp_tools)
 
 
 def _api_key_variable(provider: Provider, env: Environment) -> EnvVar | None:
@@ -522,19 +517,18 @@ def _server_literals(
 def _harness_override(variable: EnvVar) -> Iterator[Provenance]:
     """Yield the Harness `spec.env` field that sets a credential variable to a literal value, if any."""
     if isinstance(variable.value, str) and variable.origin is not None:
-        yield Provenance(variable.origin.document, (*variable.origin.field[:-1], "value"))
+        yield variable.origin.sibling("value")
 
 
 def _credential_diagnostic(
     origin: Provenance, message: str, hint: str, severity: Severity = Severity.ERROR
 ) -> Diagnostic:
-    return origin.document.diagnostic(
+    return origin.diagnostic(
         Reason.CREDENTIAL_UNSUPPORTED,
-        origin.field,
         message,
         hint=hint,
         severity=severity,
-        sensitive=not _SENSITIVE_FIELDS.isdisjoint(origin.field),
+        sensitive=origin.may_hold_credential,
     )
 
 
@@ -554,10 +548,12 @@ def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
         yield _credential_diagnostic(use.origin, message, "correct the name or key")
     elif not is_header_name(use.header):
         message = f"`{use.header[:64]}` is not a valid HTTP header name (RFC 9110 §5.1)"
-        yield _credential_diagnostic(_header_field(use), message, "use letters, digits and `-`")
+        yield _credential_diagnostic(use.origin.sibling("name"), message, "use letters, digits and `-`")
     elif use.header in FRAMING_HEADERS:
         message = f"cannot inject a Secret into header `{use.header}`, which controls the HTTP connection"
-        yield _credential_diagnostic(_header_field(use), message, "send the credential in another header")
+        yield _credential_diagnostic(
+            use.origin.sibling("name"), message, "send the credential in another header"
+        )
 
 
 def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
@@ -568,7 +564,7 @@ def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
             continue
         if origin.document is bundle.harness.document:
             yield _credential_diagnostic(
-                Provenance(origin.document, (*origin.field[:-1], "credentialRef")),
+                origin.sibling("credentialRef"),
                 f"the Harness sets `{variable.name}` from a Secret, but this target can only inject Secrets"
                 " into request headers",
                 "remove the entry, or move the Secret to a ModelConfig's `apiKeySecret` or a"
@@ -581,10 +577,10 @@ def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
 
 def _check_signing_keys(provider: Provider, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
     name = provider.model.provider
-    secret = (v for v in provider.env if isinstance(v.value, SecretKeyRef))
+    secrets = (variable for variable in provider.env if isinstance(variable.value, SecretKeyRef))
     # The adapter has already reported unsupported providers.
     if name not in _SIGNING_PROVIDERS or not any(
-        v.name not in adapter.KEY_HEADERS and env.get(v.name) == v for v in secret
+        secret.name not in adapter.KEY_HEADERS and env.get(secret.name) == secret for secret in secrets
     ):
         return
     behavior, hint = _SIGNING_PROVIDERS[name]
@@ -612,7 +608,3 @@ def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterato
         hint,
         Severity.WARNING,
     )
-
-
-def _header_field(use: SecretHeader) -> Provenance:
-    return Provenance(use.origin.document, (*use.origin.field[:-1], "name"))

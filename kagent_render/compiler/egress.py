@@ -194,9 +194,8 @@ def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Di
         service = host
     else:
         return
-    yield origin.document.diagnostic(
+    yield origin.diagnostic(
         Reason.EGRESS_UNSUPPORTED,
-        origin.field,
         f"`{host}` looks like the short name of a Service, but Substrate 1.0 resolves only full DNS names",
         hint=f"write `{service}{SERVICE_SUFFIX}`",
         severity=Severity.WARNING,
@@ -223,9 +222,8 @@ def check_public_name(destination: Destination, origin: Provenance) -> Iterator[
 
 
 def _certificate_warning(origin: Provenance, effect: str) -> Diagnostic:
-    return origin.document.diagnostic(
+    return origin.diagnostic(
         Reason.EGRESS_UNSUPPORTED,
-        origin.field,
         f"{effect}, because Substrate's egress gateway accepts only publicly trusted certificates",
         hint="use a host with such a certificate, or `http` inside the cluster",
         severity=Severity.WARNING,
@@ -262,4 +260,4 @@ def _check_rule_count(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
 
 
 def _egress_error(origin: Provenance, message: str, hint: str) -> Diagnostic:
-    return origin.document.diagnostic(Reason.EGRESS_UNSUPPORTED, origin.field, message, hint=hint)
+    return origin.diagnostic(Reason.EGRESS_UNSUPPORTED, message, hint=hint)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable
 
-from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import KAGENT_V1, SecretKeyRef
@@ -20,10 +21,32 @@ class Provenance:
     document: Document
     field: FieldPath
 
+    def child(self, *steps: str | int) -> Provenance:
+        """Return the field that `steps` lead to from this one."""
+        return Provenance(self.document, (*self.field, *steps))
+
+    def sibling(self, name: str) -> Provenance:
+        """Return another field of the same mapping."""
+        return Provenance(self.document, (*self.field[:-1], name))
+
+    def diagnostic(
+        self,
+        reason: Reason,
+        message: str,
+        *,
+        hint: str,
+        severity: Severity = Severity.ERROR,
+        sensitive: bool = False,
+    ) -> Diagnostic:
+        """Create a diagnostic that points to this field."""
+        return self.document.diagnostic(
+            reason, self.field, message, hint=hint, severity=severity, sensitive=sensitive
+        )
+
     @property
-    def position(self) -> SourcePosition:
-        """The field's position in its source file."""
-        return self.document.position(self.field)
+    def may_hold_credential(self) -> bool:
+        """Whether the field is a header or variable, whose source line a diagnostic must not quote."""
+        return not {"defaultHeaders", "env", "headersFrom"}.isdisjoint(self.field)
 
     @property
     def isolation_hint(self) -> str:
@@ -60,7 +83,4 @@ class EnvVar:
 
 def deduplicate(variables: Iterable[EnvVar]) -> tuple[EnvVar, ...]:
     """Merge variables of the same name, keeping the first position and the last value, as kagent does."""
-    kept: dict[str, EnvVar] = {}
-    for variable in variables:
-        kept[variable.name] = variable
-    return tuple(kept.values())
+    return tuple({variable.name: variable for variable in variables}.values())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -19,13 +19,12 @@ from kagent_render.manifests.toolpins import ToolPin
 class ResolvedServer:
     """An MCP server with resolved headers.
 
-    `used` lists the ConfigMap keys that were read. `pin` has the reviewed definitions of the agent's tools.
+    `pin` has the reviewed definitions of the agent's tools.
     """
 
     server: McpServer
     headers: tuple[tuple[str, str | SecretKeyRef], ...]
     origin: str | None
-    used: tuple[ConfigMapKeyRef, ...]
     pin: ToolPin | None = None
 
 
@@ -33,24 +32,19 @@ def resolve_server(
     server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
 ) -> tuple[ResolvedServer | None, list[Diagnostic]]:
     """Look up the values of an MCP server's headers. Return the result (None on error) and diagnostics."""
-    diagnostics = _check_server(server)
+    diagnostics = list(_check_server(server))
     headers: list[tuple[str, str | SecretKeyRef]] = []
-    used: list[ConfigMapKeyRef] = []
     for index, header in enumerate(server.headers):
-        value = header.value
-        if isinstance(value, ConfigMapKeyRef):
-            used.append(value)
-            found = config_map_value(value, server, index)
-            if isinstance(found, str):
-                headers.append((header.name, found))
-                diagnostics += _check_literal_credential(server, index, header.name, found)
-            else:
-                diagnostics.append(found)
+        if not isinstance(header.value, ConfigMapKeyRef):
+            headers.append((header.name, header.value))
+        elif isinstance(found := config_map_value(header.value, server, index), str):
+            headers.append((header.name, found))
+            diagnostics += _check_literal_credential(server, index, header.name, found)
         else:
-            headers.append((header.name, value))
+            diagnostics.append(found)
     if any(diagnostic.is_error for diagnostic in diagnostics):
         return None, diagnostics
-    return ResolvedServer(server, tuple(headers), url_origin(server.url), tuple(used)), diagnostics
+    return ResolvedServer(server, tuple(headers), url_origin(server.url)), diagnostics
 
 
 def _check_literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
@@ -68,27 +62,21 @@ def _check_literal_credential(server: McpServer, index: int, name: str, value: s
     ]
 
 
-def _check_server(server: McpServer) -> list[Diagnostic]:
-    diagnostics = []
+def _check_server(server: McpServer) -> Iterator[Diagnostic]:
     if url_origin(server.url) is None:
-        diagnostics.append(
-            server.document.diagnostic(
-                Reason.INVALID_SPEC,
-                ("spec", "url"),
-                "the URL must use `http` or `https` and have a valid host and port",
-                hint="use a full URL, such as `https://mcp.example.com/mcp`",
-            )
+        yield server.document.diagnostic(
+            Reason.INVALID_SPEC,
+            ("spec", "url"),
+            "the URL must use `http` or `https` and have a valid host and port",
+            hint="use a full URL, such as `https://mcp.example.com/mcp`",
         )
     if server.tls is not None and server.tls.ca_cert is not None:
-        diagnostics.append(
-            server.document.diagnostic(
-                Reason.VOLUME_REQUIRED,
-                ("spec", "tls", "caCertSecretRef"),
-                "a CA certificate requires a Secret volume, which ActorTemplates do not support",
-                hint="use a publicly trusted certificate on the MCP server",
-            )
+        yield server.document.diagnostic(
+            Reason.VOLUME_REQUIRED,
+            ("spec", "tls", "caCertSecretRef"),
+            "a CA certificate requires a Secret volume, which ActorTemplates do not support",
+            hint="use a publicly trusted certificate on the MCP server",
         )
-    return diagnostics
 
 
 CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"

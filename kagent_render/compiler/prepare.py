@@ -59,8 +59,7 @@ from kagent_render.compiler.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
-from kagent_render.compiler.v0.agents import FindService
-from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
+from kagent_render.compiler.v0.agents import FindService, compile_v0_agents
 from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
@@ -274,12 +273,12 @@ def _prepare_platform_agents(
     if not has_platform_agents(inventory):
         return PlatformAgents(), list(diagnostics)
     # Imported here because most roots have no PlatformAgents.
-    from kagent_render.compiler.agentplugin.compile import compile_agents
+    from kagent_render.compiler.agentplugin.compile import compile_platform_agents
 
     valid = {plugin.ref for plugin in inventory.agent_plugins.values()}
     plugin_findings = [diagnostic for diagnostic in diagnostics if diagnostic.object in valid]
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
-    agents = compile_agents(
+    compiled = compile_platform_agents(
         documents,
         inventory,
         config.kube_version,
@@ -289,8 +288,8 @@ def _prepare_platform_agents(
         unreadable_sources=incomplete,
         init_containers=config.plugin_init_containers,
     )
-    agents = dataclasses.replace(agents, diagnostics=(*plugin_findings, *agents.diagnostics))
-    return agents, [diagnostic for diagnostic in diagnostics if diagnostic.object not in valid]
+    compiled = dataclasses.replace(compiled, diagnostics=(*plugin_findings, *compiled.diagnostics))
+    return compiled, [diagnostic for diagnostic in diagnostics if diagnostic.object not in valid]
 
 
 def _artifact_sources(templates: Iterable[AgentTemplate]) -> Iterator[ArtifactSource]:
@@ -398,7 +397,7 @@ def compile_pair(
     diagnostics += missing_models
     compiled = None
     if harness is not None and graph.is_valid and not blocked and not missing_models:
-        resolved = {name: r for name in names if (r := used[name].resolved) is not None}
+        resolved = {name: found for name in names if (found := used[name].resolved) is not None}
         if len(resolved) == len(names):
             compiled = _build_pair(graph, harness, resolved, context)
             diagnostics += context.diagnose(compiled, context.digested)
@@ -478,7 +477,10 @@ def _compile_boundaries(
             manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
         boundaries.append((compiled, manifest))
     return tuple(boundaries), [
-        problem for problem in diagnostics if not problem.source or problem.source.path != STAND_IN_PATH
+        # A stand-in is empty, so its problems say nothing about the cluster's object.
+        problem
+        for problem in diagnostics
+        if not problem.source or problem.source.path != STAND_IN_PATH
     ]
 
 
@@ -530,9 +532,8 @@ def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator
         if secret is not None and secret.keys and value.key not in secret.keys and not value.optional:
             if find_key(value.key) or is_opaque_key(value.key):
                 continue  # The lock is rejected, with an error that does not show the value.
-            yield origin.document.diagnostic(
+            yield origin.diagnostic(
                 Reason.CREDENTIAL_KEYS_UNKNOWN,
-                origin.field,
                 f"Secret `{value.name}` in the repository has no key `{value.key}`",
                 hint=f"use one of its keys, or add `{value.key}` to its manifest",
                 severity=Severity.WARNING,

@@ -174,44 +174,32 @@ def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
     ]
 
 
-def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
+def _check_credentials(model: ModelConfig) -> Iterator[Diagnostic]:
     """Report ModelConfig credentials that are missing, must be mounted as files or are in plain text."""
     document, spec = model.document, model.spec
-    diagnostics = []
     if (spec.get("tls") or {}).get("caCertSecretRef"):
-        diagnostics.append(
-            _volume_required_error(model, ("spec", "tls", "caCertSecretRef"), "a CA certificate")
-        )
+        yield _volume_required_error(model, ("spec", "tls", "caCertSecretRef"), "a CA certificate")
     if provider_block(model).get("tokenExchange"):
-        diagnostics.append(
-            _volume_required_error(model, ("spec", "openAI", "tokenExchange"), "token exchange")
-        )
+        yield _volume_required_error(model, ("spec", "openAI", "tokenExchange"), "token exchange")
     if model.provider in ("GeminiVertexAI", "AnthropicVertexAI") and spec.get("apiKeySecret"):
-        diagnostics.append(
-            _volume_required_error(model, ("spec", "apiKeySecret"), "a Google service account")
-        )
+        yield _volume_required_error(model, ("spec", "apiKeySecret"), "a Google service account")
     if provider_block(model).get("azureAdToken"):
-        diagnostics.append(
-            document.diagnostic(
-                Reason.CREDENTIAL_UNSUPPORTED,
-                ("spec", "azureOpenAI", "azureAdToken"),
-                "`azureAdToken` is a credential in clear text and would be written to the ActorTemplate",
-                hint="use `apiKeySecret` and `apiKeySecretKey` instead",
-                sensitive=True,
-            )
+        yield document.diagnostic(
+            Reason.CREDENTIAL_UNSUPPORTED,
+            ("spec", "azureOpenAI", "azureAdToken"),
+            "`azureAdToken` is a credential in clear text and would be written to the ActorTemplate",
+            hint="use `apiKeySecret` and `apiKeySecretKey` instead",
+            sensitive=True,
         )
     if model.provider == "Gemini" and not (
         spec.get("apiKeySecret") or model.actor_jwt or "baseUrl" in provider_block(model)
     ):
-        diagnostics.append(
-            document.diagnostic(
-                Reason.CREDENTIAL_UNSUPPORTED,
-                ("spec", "apiKeySecret"),
-                "provider `Gemini` needs an API key from a Secret",
-                hint="set `spec.apiKeySecret` and `spec.apiKeySecretKey`",
-            )
+        yield document.diagnostic(
+            Reason.CREDENTIAL_UNSUPPORTED,
+            ("spec", "apiKeySecret"),
+            "provider `Gemini` needs an API key from a Secret",
+            hint="set `spec.apiKeySecret` and `spec.apiKeySecretKey`",
         )
-    return diagnostics
 
 
 def _volume_required_error(model: ModelConfig, field: FieldPath, feature: str) -> Diagnostic:

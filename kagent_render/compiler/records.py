@@ -90,13 +90,14 @@ class _RecordLoader:
             self.errors.append(diagnostic)
 
     def _add(self, document: Document) -> None:
-        record = self._decode(document.value)
+        record = read_custom_record(document.value, _digest(document.value), self._built_in)
         if record.name in self.known:
             hint = "choose a different name"
             raise RecordInvalidError(
                 ("metadata", "name"), f"capability record `{record.name}` already exists", hint
             )
         message = "a custom capability record must list `spec.images` and cannot set `spec.default`"
+        # A project's record describes the images that were tested. As a default, it would cover any image.
         if record.default:
             raise RecordInvalidError(("spec", "default"), message, "remove `default`")
         if not record.images:
@@ -110,9 +111,6 @@ class _RecordLoader:
                 )
         self.known[record.name] = record
         self.custom[record.name] = document
-
-    def _decode(self, value: Any) -> CapabilityRecord:
-        return read_custom_record(value, _digest(value), self._built_in)
 
     def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
         source = SourcePosition(path, line, column)

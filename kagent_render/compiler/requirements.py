@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import join_words
 from kagent_render.compiler.adapters.base import Adapter
 from kagent_render.compiler.bundle import (
     AgentConfiguration,
@@ -84,21 +85,18 @@ def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
         if isinstance(tool, DedicatedTool):
             yield Requirement("dedicatedAgentTools", tool.provenance)
         protocol = tool_protocol(tool)
-        detail = "" if isinstance(tool, DedicatedTool) else f"{_describe_server(tool)} uses {protocol}"
+        detail = "" if isinstance(tool, DedicatedTool) else f"{tool.server.server.title} uses {protocol}"
         yield Requirement("mcpTransports", tool.provenance, member=_TRANSPORTS[protocol], detail=detail)
         if isinstance(tool, McpTool) and any(not isinstance(value, str) for _, value in tool.server.headers):
             yield Requirement(
                 "mcpCredentials",
                 tool.provenance,
-                detail=f"{_describe_server(tool)} has a header from a Secret",
+                detail=f"{tool.server.server.title} has a header from a Secret",
             )
         if isinstance(tool, McpTool):
             yield from _identity_requirements(tool.server.server)
             if tool.require_approval:
-                binding = tool.provenance
-                yield Requirement(
-                    "approvals", Provenance(binding.document, (*binding.field, "requireApproval"))
-                )
+                yield Requirement("approvals", tool.provenance.child("requireApproval"))
     if member.optional_provider is None:
         return
     yield from _identity_requirements(member.provider.model)
@@ -153,24 +151,18 @@ def _missing_tools(
     selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Container[tuple[object, str]]
 ) -> list[tuple[McpTool | DedicatedTool, list[str]]]:
     """Return the tool names in `selected` but not in `other`, grouped by their entry in `spec.tools`."""
-    missing = {key for key in selected if key not in other and (key[0], _ALL_TOOLS) not in other}
-    found: defaultdict[Provenance, list[str]] = defaultdict(list)
-    for server_and_name, tool in selected.items():
-        if server_and_name in missing:
-            found[tool.provenance].append(server_and_name[1])
-    bindings = {tool.provenance: tool for tool in selected.values()}
-    return [(bindings[provenance], names) for provenance, names in found.items()]
+    missing: dict[Provenance, tuple[McpTool | DedicatedTool, list[str]]] = {}
+    for (server, name), tool in selected.items():
+        if (server, name) not in other and (server, _ALL_TOOLS) not in other:
+            _, names = missing.setdefault(tool.provenance, (tool, []))
+            names.append(name)
+    return list(missing.values())
 
 
 def _describe_tools(tool: McpTool | DedicatedTool, names: list[str]) -> str:
     if isinstance(tool, DedicatedTool):
         return f"the Dedicated agent `{tool.name}`"
-    return f"{', '.join(f'`{name}`' for name in names)} of {_describe_server(tool)}"
-
-
-def _describe_server(tool: McpTool) -> str:
-    ref = tool.server.server.ref
-    return f"{ref.kind} `{ref.name}`"
+    return f"{', '.join(f'`{name}`' for name in names)} of {tool.server.server.title}"
 
 
 def check_requirements(
@@ -198,10 +190,9 @@ def check_requirements(
 
 
 def _group_by_field(requirements: Iterable[Requirement]) -> list[list[Requirement]]:
-    groups: defaultdict[tuple[int, FieldPath], list[Requirement]] = defaultdict(list)
+    groups: defaultdict[Provenance, list[Requirement]] = defaultdict(list)
     for requirement in requirements:
-        origin = requirement.provenance
-        groups[id(origin.document), origin.field].append(requirement)
+        groups[requirement.provenance].append(requirement)
     return list(groups.values())
 
 
@@ -221,9 +212,8 @@ def _describe_adapter_limit(record: CapabilityRecord, adapter: Adapter) -> str:
 def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:
     origin = needs[0].provenance
     details = "; ".join(dict.fromkeys(need.detail for need in needs if need.detail))
-    return origin.document.diagnostic(
+    return origin.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
-        origin.field,
         f"this field requires {_format_requirements(needs)}, {why}{f': {details}' if details else ''}",
         hint=capability_hint(needs[0].capability, origin),
         sensitive="defaultHeaders" in origin.field,
@@ -232,9 +222,8 @@ def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:
 
 def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Diagnostic:
     origin = needs[0].provenance
-    return origin.document.diagnostic(
+    return origin.diagnostic(
         Reason.CAPABILITY_UNPROVEN,
-        origin.field,
         f"this field requires {_format_requirements(needs)}, which is untested on {record.runtime}"
         f" (capability record `{record.name}`)",
         hint="test the feature with your runtime image, and add the result to a capability record",
@@ -244,8 +233,7 @@ def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Dia
 
 
 def _format_requirements(needs: list[Requirement]) -> str:
-    names = [f"`{requirement}`" for requirement in needs]
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+    return join_words([f"`{requirement}`" for requirement in needs], "and")
 
 
 def capability_hint(capability: str, origin: Provenance) -> str:

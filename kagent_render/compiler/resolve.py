@@ -52,7 +52,6 @@ class ResolvedTemplate:
     `harness_models` and `egress_policies` are set only for the top agent, by `resolve_root`.
     """
 
-    template: AgentTemplate
     prompt: Prompt
     provider: Provider | None
     servers: Mapping[int, ResolvedServer]
@@ -100,7 +99,6 @@ def resolve_template(
     if failed or prompt is None:
         return Resolution(None, found, resolver.blocked)
     resolved = ResolvedTemplate(
-        template,
         prompt,
         provider,
         servers,
@@ -153,14 +151,10 @@ class _Resolver:
         self._providers = providers
 
     def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
-        for settings, path in (
-            (harness.memory, ("memory",)),
-            (harness.compaction, ("compaction", "summarizer")),
-        ):
-            if settings is not None and settings.model_config is not None:
-                field = Provenance(harness.document, ("spec", "kagent", *path, "modelConfigRef", "name"))
-                if provider := self.provider(settings.model_config, field):
-                    yield HarnessModel(path[0], provider, field)
+        for purpose, path, name in harness.model_references():
+            field = Provenance(harness.document, ("spec", *path))
+            if provider := self.provider(name, field):
+                yield HarnessModel(purpose, provider, field)
 
     def egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
         policies = self._inventory.egress_policies
@@ -212,9 +206,6 @@ class _Resolver:
 
     def _resolve_provider(self, model: ModelConfig) -> Provider | None:
         provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
-        self.blocked |= any(
-            self._caused_by_invalid_secret(problem, model) for problem in diagnostics if problem.is_error
-        )
         self.diagnostics.extend(
             diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
         )
@@ -248,16 +239,17 @@ class _Resolver:
         server = self._inventory.mcp_servers.get((kind, namespace, name))
         if server is None:
             field = Provenance(self._template.document, ("spec", "tools", index, "mcp", "server", "name"))
-            known = ((n, other) for k, n, other in self._inventory.mcp_servers if k == kind)
+            known = (key[1:] for key in self._inventory.mcp_servers if key[0] == kind)
             self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
             return None
         self._record_object(server)
-        found: ResolvedServer | None = ResolvedServer(server, (), None, ())
+        found: ResolvedServer | None = ResolvedServer(server, (), None)
         if not is_stand_in(server.document):
             found, diagnostics = resolve_server(server, self._header)
             self.diagnostics.extend(diagnostics)
         if found is None or server.identity not in self._inventory.tool_pins:
             return found
+        # An invalid pin must stop the agent. Without the pin, it would get unreviewed tools.
         if (pin := self._inventory.tool_pins[server.identity]) is None:
             self.blocked = True
             return None
@@ -332,6 +324,7 @@ class _Resolver:
         known: Iterable[tuple[str, str]],
     ) -> None:
         namespace = self._template.namespace
+        # An invalid object has its own error, and "not found" would mislead.
         if (kind, namespace, name) in self._inventory.broken:
             self.blocked = True
             return

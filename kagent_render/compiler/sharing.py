@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.stand_ins import find_references
 from kagent_render.manifests.hub import ManifestObject, McpServer, ModelConfig
 from kagent_render.manifests.inventory import Inventory
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import admits_other_namespaces, get_field
 
 Object = TypeVar("Object", bound=ManifestObject)
 
@@ -38,8 +38,7 @@ def add_shared_objects(inventory: Inventory) -> tuple[Inventory, list[Diagnostic
         shared = models.get((home, name)) if kind == "ModelConfig" else servers.get((kind, home, name))
         if shared is None:
             continue
-        # A selector is taken to match, because the labels of namespaces need not be in Git.
-        if get_field(shared.spec, "allowedNamespaces", "from") not in ("All", "Selector"):
+        if not admits_other_namespaces(shared.spec):
             message = (
                 f"{kind} `{qualified}` does not admit the namespace `{namespace}`, so kagent refuses this"
             )

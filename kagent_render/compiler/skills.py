@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -14,7 +14,7 @@ from kagent_render.compiler.env import Provenance
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection
-from kagent_render.manifests.source_identity import format_source, source_identity
+from kagent_render.manifests.source_identity import SourceIdentity, format_source, source_identity
 
 if TYPE_CHECKING:
     from kagent_render.manifests.packages.skill import ContentFinding
@@ -24,29 +24,11 @@ Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 
-@value_class
-class PinnedSkill:
-    """A skill's name and the digest of the files in its directory."""
+class PinnedArtifact(NamedTuple):
+    """An artifact's source, in the format of the lock, and the digests of what a template selects from it."""
 
-    name: str
-    digest: str
-
-
-@value_class
-class PinnedArtifact:
-    """An artifact and the digests of its content.
-
-    Attributes:
-        identity: The source, in the format used by the lock.
-        manifest: The plugin's name and version, or None for a standalone skill.
-        location: Where the content was read from. This is not recorded in the lock.
-    """
-
-    identity: Mapping[str, object]
-    tree_digest: str
-    manifest: tuple[str, str | None] | None
-    skills: tuple[PinnedSkill, ...]
-    location: str = ""
+    identity: SourceIdentity
+    selection: PinnedSelection
 
 
 @value_class
@@ -113,50 +95,30 @@ class _ArtifactPinner:
         field: FieldPath = ("spec", "skills", index)
         outcome = self._lookup(source, (*field, "source"), (name,), plugin=False)
         if isinstance(outcome, Package):
-            outcome = self._read_skill(outcome, source, name, field)
+            from kagent_render.manifests.packages.skill import read_skill
+
+            outcome, findings = read_skill(outcome, name)
+            self._report_findings(source, findings, field, ())
         if outcome is not None:
             self._select(name, source, outcome.skills[name], (*field, "name"))
-            self._pin(source, outcome)
+            self.artifacts.append(PinnedArtifact(source_identity(source), outcome))
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
         """Record a digest for each skill that the template selects from a plugin (a collection of skills)."""
         field: FieldPath = ("spec", "plugins", index)
         outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
         if isinstance(outcome, Package):
-            outcome = self._read_plugin(outcome, source, selected, field)
+            from kagent_render.manifests.packages.plugin import read_plugin
+
+            outcome, findings = read_plugin(outcome, selected)
+            self._report_findings(source, findings, (*field, "source"), (*field, "skills"))
         if outcome is None:
             return
         for position, name in enumerate(selected):
             path = "/".join(filter(None, (source.path, "skills", name)))
             skill_source = ArtifactSource(source.origin, path)
             self._select(name, skill_source, outcome.skills[name], (*field, "skills", position))
-        self._pin(source, outcome)
-
-    def _read_skill(
-        self, package: Package, source: ArtifactSource, name: str, field: FieldPath
-    ) -> PinnedSelection | None:
-        from kagent_render.manifests.packages.skill import read_skill
-
-        result = read_skill(package, name)
-        self._report_findings(source, result.findings, field, ())
-        if result.content is None:
-            return None
-        digest = result.content.digest
-        return PinnedSelection(digest, {name: digest}, location=package.location)
-
-    def _read_plugin(
-        self, package: Package, source: ArtifactSource, selected: tuple[str, ...], field: FieldPath
-    ) -> PinnedSelection | None:
-        from kagent_render.manifests.packages.plugin import read_plugin
-
-        result = read_plugin(package, selected)
-        self._report_findings(source, result.findings, (*field, "source"), (*field, "skills"))
-        content = result.content
-        if content is None:
-            return None
-        skills = {skill.name: skill.digest for skill in content.skills}
-        manifest = (content.manifest.name, content.manifest.version)
-        return PinnedSelection(content.tree_digest, skills, manifest, package.location)
+        self.artifacts.append(PinnedArtifact(source_identity(source), outcome))
 
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
@@ -171,35 +133,20 @@ class _ArtifactPinner:
         locked = outcome.find_selection(names, plugin=plugin) if isinstance(outcome, LockedContent) else None
         if locked is None:
             failure = _unavailable_error(source, outcome, names, plugin=plugin)
-            self._add_diagnostic(failure.reason, field, failure.message, failure.hint)
+            self.diagnostics.append(
+                self._document.diagnostic(failure.reason, field, failure.message, hint=failure.hint)
+            )
             return None
-        self._add_diagnostic(
-            Reason.ARTIFACT_NOT_READ,
-            field,
-            "the artifact is not available offline; using the digests from the lock",
-            "run `kagent-render verify` with network access to check the digests",
-            Severity.INFO,
+        self.diagnostics.append(
+            self._document.diagnostic(
+                Reason.ARTIFACT_NOT_READ,
+                field,
+                "the artifact is not available offline; using the digests from the lock",
+                hint="run `kagent-render verify` with network access to check the digests",
+                severity=Severity.INFO,
+            )
         )
         return locked
-
-    def _pin(self, source: ArtifactSource, selection: PinnedSelection) -> None:
-        skills = tuple(PinnedSkill(name, digest) for name, digest in selection.skills.items())
-        identity = source_identity(source)
-        self.artifacts.append(
-            PinnedArtifact(identity, selection.tree_digest, selection.manifest, skills, selection.location)
-        )
-
-    def _add_diagnostic(
-        self,
-        reason: Reason,
-        field: FieldPath,
-        message: str,
-        hint: str | None,
-        severity: Severity = Severity.ERROR,
-    ) -> None:
-        self.diagnostics.append(
-            self._document.diagnostic(reason, field, message, hint=hint, severity=severity)
-        )
 
     def _report_findings(
         self,
@@ -223,7 +170,9 @@ class _ArtifactPinner:
             hint = worst.hint or next((finding.hint for finding in group if finding.hint), None)
             if not worst.is_error:
                 message = f"{format_source(source)}: {message}"
-            self._add_diagnostic(reason, path, message, hint, worst.severity)
+            self.diagnostics.append(
+                self._document.diagnostic(reason, path, message, hint=hint, severity=worst.severity)
+            )
 
     def _select(self, name: str, source: ArtifactSource, digest: str, field: FieldPath) -> None:
         self.skills.append(ResolvedSkill(name, source, digest, Provenance(self._document, field)))

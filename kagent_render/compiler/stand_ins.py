@@ -81,17 +81,8 @@ def find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, Fiel
         for index, name in enumerate(agent.egress_policies):
             yield agent, ("egressPolicyRefs", index, "name"), "EgressPolicy", name
     for harness in inventory.harnesses.values():
-        for settings, path in (
-            (harness.memory, ["memory"]),
-            (harness.compaction, ["compaction", "summarizer"]),
-        ):
-            if settings and settings.model_config:
-                yield (
-                    harness,
-                    ("kagent", *path, "modelConfigRef", "name"),
-                    "ModelConfig",
-                    settings.model_config,
-                )
+        for _, field, name in harness.model_references():
+            yield harness, field, "ModelConfig", name
     for template in list_templates(inventory):
         for field, kind, name in _find_template_references(template):
             yield template, field, kind, name

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
 from kagent_render.compiler.lock.inputs import digest_specs
 from kagent_render.compiler.output.layout import Owner
@@ -21,11 +21,11 @@ from kagent_render.compiler.tree.attachment import (
     find_candidates,
     resolve_pairs,
 )
-from kagent_render.compiler.v0.agents import compile_agents
+from kagent_render.compiler.v0.agents import compile_v0_agents
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, LabelSelector
 from kagent_render.manifests.inventory import Inventory
-from kagent_render.manifests.objects import PRIMARY_KINDS
+from kagent_render.manifests.objects import PRIMARY_KINDS, get_field, get_list
 from kagent_render.manifests.packages.errors import ArtifactError
 
 _PAIR_KINDS: Final = ("Agent", "AgentTemplate", "Harness")
@@ -38,7 +38,7 @@ def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
     owners: set[Owner] = {candidate.pair for candidate in candidates}
-    owners |= {agent.pair for agent in compile_agents(documents)}
+    owners |= {agent.pair for agent in compile_v0_agents(documents)}
     owners |= {PlatformAgentRef(*key) for key in inventory.platform_agents}
     owners |= {
         PlatformAgentRef(namespace, name)
@@ -130,7 +130,7 @@ def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) 
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
     for document, namespace, name in _invalid_documents("Agent", documents, inventory):
-        harness = _get_nested(document.value, "spec", "harnessRef", "name")
+        harness = get_field(document.value, "spec", "harnessRef", "name")
         if isinstance(harness, str) and harness:
             yield BrokenTemplate(namespace, name, (harness,), {})
 
@@ -161,7 +161,7 @@ def _read_selector(document: Document) -> LabelSelector | None:
     from kagent_render.manifests.validation import validate_spec
 
     typed, _ = validate_spec(
-        Admission, apply_defaults(Admission, _get_nested(document.value, "spec", "allowedAgentTemplates"))
+        Admission, apply_defaults(Admission, get_field(document.value, "spec", "allowedAgentTemplates"))
     )
     return convert_admission(typed) if isinstance(typed, Admission) else None
 
@@ -172,19 +172,11 @@ def _read_includes(document: Document) -> tuple[str, ...] | None:
         return ()
     if not document.ref.api_version.endswith("/v1alpha2"):
         return None
-    entries = _get_nested(document.value, "spec", "harnesses", "include")
-    entries = entries if isinstance(entries, list) else []
+    entries = get_list(document.value, "spec", "harnesses", "include")
     names = (entry.get("name") for entry in entries if isinstance(entry, dict))
     return tuple(dict.fromkeys(name for name in names if isinstance(name, str) and name))
 
 
 def _read_labels(document: Document) -> dict[str, str]:
-    labels = _get_nested(document.value, "metadata", "labels")
-    labels = labels if isinstance(labels, dict) else {}
+    labels = as_mapping(get_field(document.value, "metadata", "labels"))
     return {key: value for key, value in labels.items() if isinstance(value, str)}
-
-
-def _get_nested(value: object, *steps: str) -> object:
-    for step in steps:
-        value = value.get(step) if isinstance(value, dict) else None
-    return value

@@ -100,7 +100,7 @@ def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diag
         builder = _DiagramBuilder(diagram, overview, brief=brief)
         for pair in overview.pairs:
             builder.add_pair(pair)
-        for agent in overview.agents:
+        for agent in overview.platform_agents:
             builder.add_platform(agent)
     # A ModelConfig's own edges were added once per agent that uses it, so remove the duplicates.
     diagram.arrows = list(dict.fromkeys(diagram.arrows))

@@ -82,7 +82,7 @@ def _list_routes(overview: Overview) -> Iterator[tuple[Owner, _Route]]:
     shared = list(_routes_through(config, overview.settings, None))
     for pair in overview.pairs:
         yield from ((pair.pair, route) for route in (*shared, *_pair_routes(pair)))
-    for view in overview.agents:
+    for view in overview.platform_agents:
         yield from ((view.agent, route) for route in (*shared, *_platform_routes(view)))
 
 

@@ -199,7 +199,7 @@ class Overview:
     """
 
     pairs: tuple[PairView, ...] = ()
-    agents: tuple[PlatformView, ...] = ()
+    platform_agents: tuple[PlatformView, ...] = ()
     config: str = ""
     settings: tuple[Dependency, ...] = ()
     objects: tuple[DeclaredObject, ...] = ()

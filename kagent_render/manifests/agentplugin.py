@@ -22,6 +22,7 @@ from kagent_render.manifests.base import (
     StringCheck,
     exactly_one,
 )
+from kagent_render.manifests.objects import get_list
 
 _QUANTITY: Final = (
     r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))"
@@ -205,5 +206,4 @@ def _read_generation(value: object) -> int | None:
 
 def _read_target_agents(status: object) -> tuple[str, ...]:
     """Read `status.targetAgents`, ignoring malformed values because status is not validated."""
-    agents = status.get("targetAgents") if isinstance(status, dict) else None
-    return tuple(name for name in agents if isinstance(name, str)) if isinstance(agents, list) else ()
+    return tuple(name for name in get_list(status, "targetAgents") if isinstance(name, str))

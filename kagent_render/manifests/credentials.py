@@ -138,8 +138,9 @@ def check_no_keys(document: Document) -> Diagnostic | None:
 def must_hide(name: str, value: str) -> bool:
     """Return whether a review must hide a setting's value. Images, flags, numbers and names are shown."""
     value, field = value[:_MAX_SCAN_LENGTH], re.split(r"[. ]", name.removesuffix(".value"))[-1]
-    query = parse_qsl(value.partition("?")[2].partition("#")[0])
-    if _KNOWN_FORMATS.search(value) or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in query):
+    if _KNOWN_FORMATS.search(value) or any(
+        _SENSITIVE_NAME.search(parameter) for parameter, _ in _parse_query(value)
+    ):
         return True
     if re.search(r":[^\s:@]{1,200}@(tcp|unix)\(", value):  # the password in a MySQL address
         return True
@@ -166,11 +167,10 @@ def may_be_credential(name: str, value: str) -> bool:
     it requires both, unless the value has a known token format.
     """
     value = value[:_MAX_SCAN_LENGTH]
-    query = parse_qsl(value.partition("?")[2].partition("#")[0])
     return (
         _SENSITIVE_NAME.search(name) is not None
         or looks_like_credential(_SUSPICIOUS_NAME, value)
-        or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in query)
+        or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in _parse_query(value))
     )
 
 
@@ -231,9 +231,12 @@ def _find_arguments(field: FieldPath, arguments: object) -> Iterator[tuple[Field
         yield ((*field, index), option, value) if is_option else ((*field, index), previous, argument)
 
 
+def _parse_query(address: str) -> list[tuple[str, str]]:
+    return parse_qsl(address.partition("?")[2].partition("#")[0][:_MAX_SCAN_LENGTH])
+
+
 def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[FieldPath, object, object]]:
-    query = address.partition("?")[2].partition("#")[0] if isinstance(address, str) else ""
-    for name, value in parse_qsl(query[:_MAX_SCAN_LENGTH]):
+    for name, value in _parse_query(address) if isinstance(address, str) else ():
         yield field, name, value
 
 

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import importlib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity, format_field
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import unknown_field_hint
-from kagent_render.common.formats.document import BuildOrigin, Document
+from kagent_render.common.formats.document import BuildOrigin, Document, as_list, as_mapping
 from kagent_render.common.values import value_class
 from kagent_render.manifests.base import StrictModel
 from kagent_render.manifests.hub import (
@@ -33,7 +33,7 @@ from kagent_render.manifests.hub import (
     Secret,
 )
 from kagent_render.manifests.inventory import Inventory
-from kagent_render.manifests.objects import is_foreign_agent, suggest_kind, walk_strings
+from kagent_render.manifests.objects import get_field, is_foreign_agent, suggest_kind, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 from kagent_render.manifests.unused import downgrade_unused
@@ -347,13 +347,10 @@ def _merge_secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
     for item in secrets:
         key = (item.namespace, item.name)
         first = merged.get(key)
-        merged[key] = item if first is None else _with_keys(first, first.keys | item.keys)
+        merged[key] = (
+            item if first is None else _build_secret(first.document, first.ref, first.keys | item.keys)
+        )
     return merged
-
-
-def _with_keys(secret: Secret, keys: frozenset[str]) -> Secret:
-    spec: dict[str, Any] = {"keys": sorted(keys)}
-    return Secret(secret.ref, spec, secret.document, keys=keys)
 
 
 def _duplicate_error(document: Document, first: Document) -> Diagnostic:
@@ -389,10 +386,7 @@ def _check_envelope(
     `metadata.annotations` is checked only if `annotations` is set.
     """
     yield from _check_metadata(document, any_name=any_name, annotations=annotations)
-    for key in document.value:
-        if key not in _TOP_LEVEL_FIELDS:
-            hint = unknown_field_hint(key, _TOP_LEVEL_FIELDS)
-            yield document.diagnostic(Reason.UNKNOWN_FIELD, (key,), f"unknown field `{key}`", hint=hint)
+    yield from _check_known_fields(document, (), _TOP_LEVEL_FIELDS)
 
 
 def _check_metadata(document: Document, *, any_name: bool, annotations: bool) -> Iterator[Diagnostic]:
@@ -402,16 +396,23 @@ def _check_metadata(document: Document, *, any_name: bool, annotations: bool) ->
         yield document.diagnostic(Reason.INVALID_SPEC, ("metadata",), message, hint=hint)
         return
     metadata = metadata or {}
-    for key in metadata:
-        if key not in _METADATA_FIELDS:
-            message = f"unknown field `{key}`"
-            hint = unknown_field_hint(key, _METADATA_FIELDS)
-            yield document.diagnostic(Reason.UNKNOWN_FIELD, ("metadata", key), message, hint=hint)
+    yield from _check_known_fields(document, ("metadata",), _METADATA_FIELDS)
     yield from _check_name(document, "name", metadata.get("name"), bool if any_name else is_dns_subdomain)
     yield from _check_name(document, "namespace", metadata.get("namespace"), is_dns_label)
-    yield from _check_labels(document, metadata.get("labels"))
+    yield from _check_labels(document)
     if annotations:
-        yield from _check_annotations(document, metadata.get("annotations"))
+        yield from _check_strings(
+            document, ("metadata", "annotations"), "an annotation's value must be a string"
+        )
+
+
+def _check_known_fields(document: Document, field: FieldPath, known: Collection[str]) -> Iterator[Diagnostic]:
+    for key in get_field(document.value, *field) or ():
+        if key not in known:
+            hint = unknown_field_hint(key, known)
+            yield document.diagnostic(
+                Reason.UNKNOWN_FIELD, (*field, key), f"unknown field `{key}`", hint=hint
+            )
 
 
 def _check_name(
@@ -431,15 +432,10 @@ def _check_name(
     yield document.diagnostic(Reason.INVALID_SPEC, ("metadata", key), message, hint=hint)
 
 
-def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
+def _check_labels(document: Document) -> Iterator[Diagnostic]:
     field = ("metadata", "labels")
-    if labels is None:
-        return
-    if not isinstance(labels, dict):
-        message, hint = "`metadata.labels` must be an object", "use `key: value` entries"
-        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
-        return
-    for key, value in labels.items():
+    yield from _check_mapping(document, field)
+    for key, value in as_mapping(get_field(document.value, *field)).items():
         if not isinstance(value, str):
             message, hint = "a label's value must be a string", "put the value in quotes"
         elif not is_label_key(key):
@@ -455,39 +451,20 @@ def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
         yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
 
 
-def _check_annotations(document: Document, annotations: object) -> Iterator[Diagnostic]:
-    field = ("metadata", "annotations")
-    if annotations is None:
-        return
-    if not isinstance(annotations, dict):
-        message, hint = "`metadata.annotations` must be an object", "use `key: value` entries"
-        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
-        return
-    for key, value in annotations.items():
-        if not isinstance(value, str):
-            message, hint = "an annotation's value must be a string", "put the value in quotes"
-            yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
-
-
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
     if errors := _check_not_encrypted(document) + check_variables(document):
         return errors
-    data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
-    errors = _check_string_values(document, ("data",), data) + _check_string_values(
-        document, ("binaryData",), binary
-    )
-    if errors or data is None or binary is None:
-        return errors
-    return ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
+    for key in ("data", "binaryData"):
+        errors += _check_strings(document, (key,), "a ConfigMap's values must be strings")
+    data, binary = as_mapping(document.value.get("data")), as_mapping(document.value.get("binaryData"))
+    return errors or ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
 
 
 def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
     """Read the key names of a Secret, without using its values."""
-    data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
-    errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
-    if data is None or text is None:
-        return errors
-    return _build_secret(document, document.ref, {*data, *text})
+    errors = [*_check_mapping(document, ("data",)), *_check_mapping(document, ("stringData",))]
+    keys = {*as_mapping(document.value.get("data")), *as_mapping(document.value.get("stringData"))}
+    return errors or _build_secret(document, document.ref, keys)
 
 
 def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
@@ -499,70 +476,55 @@ def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
     The keys normally come from `spec.data`. Keys in `spec.target.template.data` replace those, or are added
     to them if the template's `mergePolicy` is `Merge`.
     """
-    spec = _get_mapping(document.value, "spec")
-    target = _get_mapping(spec, "target")
-    template = _get_mapping(target, "template")
+    spec = as_mapping(document.value.get("spec"))
+    target = as_mapping(spec.get("target"))
+    template = as_mapping(target.get("template"))
     if spec.get("dataFrom") or template.get("templateFrom"):
         return []
     fetched = {
         item["secretKey"]
-        for item in spec.get("data") or ()
+        for item in as_list(spec.get("data"))
         if isinstance(item, dict) and isinstance(item.get("secretKey"), str)
     }
-    templated = set(_get_mapping(template, "data"))
+    templated = set(as_mapping(template.get("data")))
     keys = templated if templated and template.get("mergePolicy") != "Merge" else fetched | templated
     return _build_secret(document, _override_ref(document.ref, target.get("name"), None), keys)
 
 
 def _decode_sealed_secret(document: Document) -> Secret:
     """Derive the Secret that a SealedSecret creates."""
-    spec = _get_mapping(document.value, "spec")
-    template = _get_mapping(spec, "template")
-    metadata = _get_mapping(template, "metadata")
-    keys = {*_get_mapping(spec, "encryptedData"), *_get_mapping(template, "data")}
+    spec = as_mapping(document.value.get("spec"))
+    template = as_mapping(spec.get("template"))
+    metadata = as_mapping(template.get("metadata"))
+    keys = {*as_mapping(spec.get("encryptedData")), *as_mapping(template.get("data"))}
     ref = _override_ref(document.ref, metadata.get("name"), metadata.get("namespace"))
     return _build_secret(document, ref, keys)
 
 
-def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
-    """Return the mapping at `key`, `{}` if it is missing, or None if it has the wrong type."""
-    value = document.value.get(key)
-    if value is None:
-        return {}
-    return value if isinstance(value, dict) else None
-
-
-def _check_string_values(
-    document: Document, field: FieldPath, value: Mapping[str, Any] | None
-) -> list[Diagnostic]:
-    if value is None:
-        return _check_mapping(document, field, value)
-    message = "a ConfigMap's values must be strings"
-    return [
-        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes")
-        for key, item in value.items()
-        if not isinstance(item, str)
-    ]
-
-
-def _check_mapping(document: Document, field: FieldPath, value: object) -> list[Diagnostic]:
-    if value is not None:
-        return []
-    message = f"`{field[-1]}` must be an object"
-    return [
-        document.diagnostic(
-            Reason.INVALID_SPEC, field, message, hint="use `key: value` entries", sensitive=True
+def _check_mapping(document: Document, field: FieldPath) -> Iterator[Diagnostic]:
+    """Report a field that is set to something other than a mapping."""
+    if not isinstance(get_field(document.value, *field), dict | None):
+        yield document.diagnostic(
+            Reason.INVALID_SPEC,
+            field,
+            f"`{format_field(field)}` must be an object",
+            hint="use `key: value` entries",
+            sensitive=field[0] != "metadata",  # `data: TEXT` may be a pasted credential.
         )
-    ]
 
 
-def _build_secret(document: Document, ref: ObjectRef, keys: set[str]) -> Secret:
+def _check_strings(document: Document, field: FieldPath, message: str) -> Iterator[Diagnostic]:
+    """Check that a field is a mapping, and report each value that is not a string with `message`."""
+    yield from _check_mapping(document, field)
+    for key, value in as_mapping(get_field(document.value, *field)).items():
+        if not isinstance(value, str):
+            yield document.diagnostic(
+                Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes"
+            )
+
+
+def _build_secret(document: Document, ref: ObjectRef, keys: Collection[str]) -> Secret:
     return Secret(ref, {"keys": sorted(keys)}, document, keys=frozenset(keys))
-
-
-def _get_mapping(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    child = value.get(key)
-    return child if isinstance(child, dict) else {}
 
 
 def _override_ref(ref: ObjectRef, name: Any, namespace: Any) -> ObjectRef:

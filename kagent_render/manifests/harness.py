@@ -65,7 +65,6 @@ Location = Annotated[
         hint="use a URL such as `s3://bucket/path`",
     ),
 ]
-# Kubernetes defaults a missing reference name to "", so the schema has to require a non-empty one.
 
 Operator = Annotated[
     str,

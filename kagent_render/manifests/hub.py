@@ -6,7 +6,7 @@ The rest of the renderer therefore does not depend on manifest versions.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final
@@ -176,6 +176,13 @@ class Harness(ManifestObject):
     args: tuple[str, ...] = ()
     memory: Memory | None = None
     compaction: Compaction | None = None
+
+    def model_references(self) -> Iterator[tuple[str, FieldPath, str]]:
+        """Yield the purpose, the field below `spec` and the name of each ModelConfig of the Harness."""
+        if self.memory:
+            yield "memory", ("kagent", "memory", "modelConfigRef", "name"), self.memory.model_config
+        if self.compaction and (name := self.compaction.model_config):
+            yield "compaction", ("kagent", "compaction", "summarizer", "modelConfigRef", "name"), name
 
 
 @dataclass(frozen=True, slots=True, order=True)

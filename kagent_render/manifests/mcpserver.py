@@ -23,6 +23,7 @@ from kagent_render.manifests.base import (
     exactly_one,
 )
 from kagent_render.manifests.harness import LabelSelector
+from kagent_render.manifests.objects import admits_other_namespaces, get_field
 from kagent_render.manifests.syntax import is_duration, parse_duration
 
 # The upstream CRD accepts any string, but the controller parses it as a Go duration.
@@ -88,13 +89,7 @@ class AllowedNamespaces(StrictModel):
 
 
 def _pins_ca(block: Mapping[str, Any]) -> bool:
-    tls = block.get("tls")
-    return isinstance(tls, dict) and bool(tls.get("caCertSecretRef"))
-
-
-def _crosses_namespaces(block: Mapping[str, Any]) -> bool:
-    allowed = block.get("allowedNamespaces")
-    return isinstance(allowed, dict) and allowed.get("from") in ("All", "Selector")
+    return bool(get_field(block, "tls", "caCertSecretRef"))
 
 
 class RemoteServerSettings(StrictModel):
@@ -138,7 +133,7 @@ class RemoteMCPServerSpec(RemoteServerSettings):
         *RemoteServerSettings.rules,
         CrossFieldRule(
             "a server with a custom CA cannot be shared with other namespaces",
-            is_valid=lambda block: not (_pins_ca(block) and _crosses_namespaces(block)),
+            is_valid=lambda block: not (_pins_ca(block) and admits_other_namespaces(block)),
             reads=("allowedNamespaces", "tls"),
             field=("allowedNamespaces", "from"),
             hint="set `from: Same` or remove `tls.caCertSecretRef`",

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final, Literal, get_args
 
 from pydantic import Field
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
     CrossFieldRule,
@@ -63,8 +63,7 @@ def build_provider_rule(provider: str) -> CrossFieldRule:
 
 
 def _uses_token_exchange(values: Mapping[str, Any]) -> bool:
-    block = values.get("openAI")
-    return isinstance(block, dict) and "tokenExchange" in block
+    return "tokenExchange" in as_mapping(values.get("openAI"))
 
 
 def _uses_passthrough(values: Mapping[str, Any]) -> bool:
@@ -258,8 +257,8 @@ class Gemini(StrictModel):
     """Maximum number of output tokens."""
 
 
-class GeminiVertexAI(StrictModel):
-    """Settings for Gemini on Vertex AI."""
+class VertexSettings(StrictModel):
+    """Settings that all models on Vertex AI share."""
 
     project_id: Annotated[str, Field(alias="projectID")]
     """The Google Cloud project."""
@@ -273,6 +272,11 @@ class GeminiVertexAI(StrictModel):
     """Number of most likely tokens to sample from, as a quoted number."""
     stop_sequences: list[str] | None = None
     """Sequences that stop generation."""
+
+
+class GeminiVertexAI(VertexSettings):
+    """Settings for Gemini on Vertex AI."""
+
     max_output_tokens: Positive | None = None
     """Maximum number of output tokens."""
     candidate_count: Integer | None = None
@@ -281,21 +285,9 @@ class GeminiVertexAI(StrictModel):
     """MIME type of the response."""
 
 
-class AnthropicVertexAI(StrictModel):
+class AnthropicVertexAI(VertexSettings):
     """Settings for Anthropic on Vertex AI."""
 
-    project_id: Annotated[str, Field(alias="projectID")]
-    """The Google Cloud project."""
-    location: str
-    """The location, such as `europe-west1`."""
-    temperature: str | None = None
-    """The sampling temperature, as a quoted number."""
-    top_p: str | None = None
-    """Nucleus sampling probability, as a quoted number."""
-    top_k: str | None = None
-    """Number of most likely tokens to sample from, as a quoted number."""
-    stop_sequences: list[str] | None = None
-    """Sequences that stop generation."""
     max_tokens: Integer | None = None
     """Maximum number of output tokens."""
 

@@ -49,6 +49,9 @@ SUPPORTING_KINDS: Final = frozenset(
     )
 )
 """The group and kind of objects whose errors are reported only if a `PRIMARY_KINDS` object uses them."""
+
+SECRET_KINDS: Final = ("Secret", "ExternalSecret", "SealedSecret")
+"""The kinds that define a Secret."""
 _MAX_KIND_LENGTH: Final = 63
 _KIND_SIMILARITY: Final = 0.8  # low enough for one wrong or transposed letter in `Agent`
 
@@ -139,6 +142,12 @@ def get_field(value: Any, *field: str | int) -> Any:
 def get_list(value: Any, *field: str | int) -> list[Any]:
     """Return the list at a path in unvalidated data, or an empty list if there is none."""
     return as_list(get_field(value, *field))
+
+
+def admits_other_namespaces(spec: Any) -> bool:
+    """Return whether agents in other namespaces may use the object with this unvalidated spec."""
+    # A selector is taken to match, because the labels of namespaces need not be in Git.
+    return get_field(spec, "allowedNamespaces", "from") in ("All", "Selector")
 
 
 def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:

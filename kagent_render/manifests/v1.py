@@ -95,7 +95,7 @@ class KagentRuntime(StrictModel):
     memory: Memory | None = None
     """Long-term memory. Requires the target `kagent/v1`."""
     compaction: Compaction | None = None
-    """Summarizes long conversations. Requires the target `kagent/v1`."""
+    """Summarizes long conversations."""
 
 
 class EnvVar(StrictModel):

@@ -237,7 +237,7 @@ class ModelConfigSpec(modelconfig.CommonModelSettings):
     tls: Tls | None = None
     """How the provider's certificate is verified."""
     allowed_namespaces: mcpserver.AllowedNamespaces | None = None
-    """Namespaces that may use the model. The renderer supports only same-namespace references."""
+    """Namespaces that may use the model, if kagent's controller runs their agents."""
     open_ai: Annotated[OpenAI | None, Field(alias="openAI")] = None
     """Settings for the provider `OpenAI`."""
     anthropic: Anthropic | None = None

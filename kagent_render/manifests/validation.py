@@ -26,7 +26,7 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
 from kagent_render.manifests.credentials import check_credential_literals, contains_credential
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 from kagent_render.manifests.syntax import is_dns_label
 
@@ -98,18 +98,18 @@ def validate_document(
     ]
     namespaces = {}
     for problem in filter(partial(_is_namespaced_reference, document), problems):
-        namespace = _value_at(document.value, problem.field) or document.ref.namespace
+        namespace = get_field(document.value, *problem.field) or document.ref.namespace
         if namespace == document.ref.namespace or (
             for_controller and isinstance(namespace, str) and is_dns_label(namespace)
         ):
             namespaces[problem.field] = namespace
     if unknown or namespaces:
         for field in (*(problem.field for problem in unknown), *namespaces):
-            del _value_at(spec, field[len(SPEC) : -1])[field[-1]]
+            del get_field(spec, *field[len(SPEC) : -1])[field[-1]]
         validated, problems = validate_spec(model, spec)
     for field, namespace in namespaces.items():
         if validated is not None and namespace != document.ref.namespace:
-            _value_at(spec, field[len(SPEC) : -1])["namespace"] = namespace
+            get_field(spec, *field[len(SPEC) : -1])["namespace"] = namespace
             validated = _qualify(validated, field[len(SPEC) : -1], str(namespace))
     diagnostics += (_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems])
     diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
@@ -158,12 +158,9 @@ def _to_diagnostic(
     document: Document, model: type[StrictModel], spec: Any, problem: FieldProblem
 ) -> Diagnostic:
     relative = problem.field[len(SPEC) :]
-    sensitive = problem.sensitive or any(
-        node is not None and node.sensitive
-        for node in (find_field_shape(model, relative[:length]) for length in range(1, len(relative) + 1))
-    )
+    sensitive = problem.sensitive or _is_sensitive(model, relative)
     if problem.reason is Reason.UNKNOWN_FIELD:
-        sensitive = sensitive or contains_credential(str(relative[-1]), _value_at(spec, relative))
+        sensitive = sensitive or contains_credential(str(relative[-1]), get_field(spec, *relative))
     hint = (
         _suggest_remote_server(document, problem.field) or _suggest_intent(document, problem) or problem.hint
     )
@@ -212,8 +209,7 @@ def _mark_sensitive_lines(
 ) -> list[Diagnostic]:
     """Stop diagnostics from quoting a source line on which any field may contain credentials."""
     sensitive_lines = {
-        document.position(SPEC + field).line
-        for field in _find_sensitive_strings(FieldShape(model=model), spec, ())
+        document.position(SPEC + field).line for field, _ in walk_fields(spec) if _is_sensitive(model, field)
     }
     sensitive_lines |= {item.source.line for item in diagnostics if item.sensitive and item.source}
     return [
@@ -224,35 +220,10 @@ def _mark_sensitive_lines(
     ]
 
 
-def _find_sensitive_strings(
-    node: FieldShape, value: Any, path: FieldPath, *, sensitive: bool = False
-) -> Iterator[FieldPath]:
-    """Yield the path of every string inside a field marked `Sensitive`."""
-    sensitive = sensitive or node.sensitive
-    if isinstance(value, str):
-        if sensitive:
-            yield path
-    elif node.model is not None and isinstance(value, dict):
-        shape = get_shape(node.model)
-        for key, item in value.items():
-            child = shape.fields.get(key, shape.extra or FieldShape())
-            yield from _find_sensitive_strings(child, item, (*path, key), sensitive=sensitive)
-    elif isinstance(value, dict):
-        for key, item in value.items():
-            yield from _find_sensitive_strings(
-                node.values or FieldShape(), item, (*path, key), sensitive=sensitive
-            )
-    elif isinstance(value, list):
-        for index, item in enumerate(value):
-            yield from _find_sensitive_strings(
-                node.items or FieldShape(), item, (*path, index), sensitive=sensitive
-            )
-
-
-def _value_at(value: Any, path: FieldPath) -> Any:
-    for step in path:
-        value = value[step]
-    return value
+def _is_sensitive(model: type[StrictModel], path: FieldPath) -> bool:
+    """Return whether a field of a spec, or one that contains it, is marked `Sensitive`."""
+    nodes = (find_field_shape(model, path[:length]) for length in range(1, len(path) + 1))
+    return any(node is not None and node.sensitive for node in nodes)
 
 
 def _drop_empty_strings(

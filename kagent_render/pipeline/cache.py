@@ -19,9 +19,9 @@ import stat
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import click
 
@@ -33,7 +33,7 @@ from kagent_render.compiler.lock.inputs import CompiledPair, DigestedInventory
 from kagent_render.compiler.policy import Policy
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, restore_decoded
-from kagent_render.manifests.objects import CachedFile, CachedLocator, is_input
+from kagent_render.manifests.objects import SECRET_KINDS, CachedFile, CachedLocator, is_input
 from kagent_render.manifests.serialization import deserialize_resource, serialize_resource
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.discovery import Sources, discover_sources
@@ -50,7 +50,6 @@ _BUSY_TIMEOUT_SECONDS = 2.0
 _CHECKSUM_BYTES = 32
 _SCHEMA = "CREATE TABLE IF NOT EXISTS memo (key TEXT PRIMARY KEY, content BLOB NOT NULL)"
 
-_SECRET_KINDS: Final = ("Secret", "ExternalSecret", "SealedSecret")
 _URL_CREDENTIALS: Final = re.compile(rb'://[^\s"]*[@?]')
 """Matches a URL with user information or a query string. Either may contain a credential."""
 
@@ -89,68 +88,32 @@ def is_private_directory(directory: Path) -> bool:
     return private and stat.S_ISDIR(info.st_mode)
 
 
-class RenderCache(Protocol):
-    """A key-value cache. Entries may be evicted at any time."""
-
-    def get(self, key: str) -> bytes | None:
-        """Return an entry, or None if it does not exist."""
-        ...
-
-    def put(self, key: str, content: bytes) -> None:
-        """Store an entry."""
-        ...
-
-
 @contextmanager
 def open_render_cache(*, enabled: bool) -> Iterator[RenderCache]:
-    """Open the cache on disk. Fall back to an in-memory cache if it is disabled or cannot be opened."""
-    directory = ensure_cache_directory() if enabled else None
-    if directory is None:
-        yield InMemoryRenderCache()
-        return
-
-    cache: SqliteRenderCache | None = None
-    try:
-        cache = SqliteRenderCache(_connect(directory))
-    except (sqlite3.OperationalError, OSError):
-        pass  # the database is locked or read-only, or the disk is full
-    except sqlite3.DatabaseError:
-        remove_render_cache(directory)
-    if cache is None:
-        yield InMemoryRenderCache()
-        return
-    try:
+    """Open the cache on disk. If it is disabled or cannot be opened, entries stay in memory."""
+    connection = None
+    if enabled and (directory := ensure_cache_directory()):
+        try:
+            connection = _connect(directory)
+        except (sqlite3.OperationalError, OSError):
+            pass  # the database is locked or read-only, or the disk is full
+        except sqlite3.DatabaseError:  # the file is corrupt
+            remove_render_cache(directory)
+    with closing(RenderCache(connection)) as cache:
         yield cache
-    finally:
-        cache.close()
 
 
-class InMemoryRenderCache:
-    """A cache that is not persisted. Used when the disk cache is disabled or unavailable."""
+class RenderCache:
+    """A key-value cache in SQLite, or only in memory without a connection. A database error is a miss."""
 
-    def __init__(self) -> None:
-        self.contents: dict[str, bytes] = {}
-
-    def get(self, key: str) -> bytes | None:
-        """Return an entry, or None if it does not exist."""
-        return self.contents.get(key)
-
-    def put(self, key: str, content: bytes) -> None:
-        """Store an entry."""
-        self.contents[key] = content
-
-
-class SqliteRenderCache:
-    """A cache in a SQLite database. Database errors are treated as cache misses."""
-
-    def __init__(self, connection: sqlite3.Connection) -> None:
+    def __init__(self, connection: sqlite3.Connection | None) -> None:
         self._connection = connection
         self._new: dict[str, bytes] = {}
 
     def get(self, key: str) -> bytes | None:
         """Return an entry, or None if it does not exist or has a wrong checksum."""
-        if key in self._new:
-            return self._new[key][_CHECKSUM_BYTES:]
+        if key in self._new or self._connection is None:
+            return self._new.get(key)
         try:
             row = self._connection.execute("SELECT content FROM memo WHERE key = ?", (key,)).fetchone()
         except sqlite3.Error:
@@ -162,18 +125,19 @@ class SqliteRenderCache:
 
     def put(self, key: str, content: bytes) -> None:
         """Queue an entry to be written when the cache is closed."""
-        self._new[key] = _checksum(key, content) + content
+        self._new[key] = content
 
     def close(self) -> None:
         """Write the queued entries in one transaction and close the database."""
+        if self._connection is None:
+            return
+        rows = ((key, _checksum(key, content) + content) for key, content in self._new.items())
         with suppress(sqlite3.Error):
             # End the read transaction. SQLite rejects writes in it once another process has written.
             self._connection.rollback()
             if self._new:
                 with self._connection:
-                    self._connection.executemany(
-                        "INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new.items()
-                    )
+                    self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", rows)
             self._connection.close()
 
 
@@ -198,13 +162,9 @@ def _connect(directory: Path) -> sqlite3.Connection:
 
 def remove_render_cache(directory: Path) -> None:
     """Delete the database and its journal files."""
-    for path in _database_files(directory):
+    for suffix in ("", "-wal", "-shm"):
         with suppress(OSError):
-            path.unlink()
-
-
-def _database_files(directory: Path) -> list[Path]:
-    return [directory / name for name in (_DATABASE_FILE, f"{_DATABASE_FILE}-wal", f"{_DATABASE_FILE}-shm")]
+            (directory / f"{_DATABASE_FILE}{suffix}").unlink()
 
 
 def cache_key(value: object) -> str:
@@ -348,7 +308,7 @@ def _encode_file_entry(decoded: Iterable[DecodedDocument]) -> bytes | None:
     """
     items: list[Any] = []
     for item in decoded:
-        if item.diagnostics or item.document.ref.kind in _SECRET_KINDS:
+        if item.diagnostics or item.document.ref.kind in SECRET_KINDS:
             return None
         resource = serialize_resource(item.resource) if item.resource is not None else None
         items.append([item.document.prefix, item.document.value, resource])

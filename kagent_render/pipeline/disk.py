@@ -12,7 +12,7 @@ import os
 import shutil
 import stat
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
@@ -124,6 +124,14 @@ class DiskOutput:
         with self._translate_errors(target):
             parent = self._directory_fd(directory)
             os.replace(name, _split(target)[1], src_dir_fd=parent, dst_dir_fd=parent)
+
+    def write(self, path: str, data: bytes) -> None:
+        """Atomically create or replace a file."""
+        temporary = temporary_path(path)
+        if self.exists(temporary):  # left by an interrupted run
+            self.remove(temporary)
+        self.create(temporary, data)
+        self.replace(temporary, path)
 
     def remove(self, path: str) -> None:
         """Remove a file."""
@@ -387,7 +395,7 @@ def write_file(path: Path, data: bytes | None, *, project: Path | None = None) -
             if data is None:
                 directory.remove(name)
             else:
-                write_files({name: data}, [name], directory)
+                directory.write(name, data)
     except OutputError as error:
         raise RenderError(
             f"cannot write `{os.path.relpath(path)}`, which {error.problem}", error.hint
@@ -397,16 +405,6 @@ def write_file(path: Path, data: bytes | None, *, project: Path | None = None) -
 def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:
     """Return the paths in `files` that are missing from `directory` or have different contents."""
     return [path for path, data in files.items() if not _has_content(directory, path, data)]
-
-
-def write_files(files: Mapping[str, bytes], paths: Iterable[str], directory: DiskOutput) -> None:
-    """Atomically write the entries of `files` that `paths` selects, leaving other files alone."""
-    for path in paths:
-        temporary = temporary_path(path)
-        if directory.exists(temporary):
-            directory.remove(temporary)
-        directory.create(temporary, files[path])
-        directory.replace(temporary, path)
 
 
 def _has_content(directory: DiskOutput, path: str, data: bytes) -> bool:

@@ -28,7 +28,7 @@ from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.source_identity import source_identity
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.status import AgentResult
-from kagent_render.pipeline.sync import compare_output, report_unmanaged
+from kagent_render.pipeline.sync import MAX_LOCK_BYTES, compare_output, report_unmanaged
 
 if TYPE_CHECKING:
     from kagent_render.compiler.lock.model import Lock
@@ -45,7 +45,6 @@ _ALLOW_EMPTY_HINT: Final = (
 )
 
 _CONFLICT_MARKER: Final = re.compile(rb"^(?:<{7}|={7}|>{7})", re.MULTILINE)
-_MAX_FILE_BYTES: Final = 64 * 1024 * 1024
 _MAX_LISTED_AGENTS: Final = 3
 
 
@@ -134,7 +133,7 @@ class Drift:
         from kagent_render.compiler.lock.model import Lock, LockSchema
         from kagent_render.compiler.lock.staleness import find_causes
 
-        existing = read_lock(self._output.read(path, _MAX_FILE_BYTES), self._project_path(path))
+        existing = read_lock(self._output.read(path, MAX_LOCK_BYTES), self._project_path(path))
         old = existing.lock if isinstance(existing, LockProblem) else existing
         new, compiled = agent.build_lock and agent.build_lock(), agent.outcome.compiled
         assert isinstance(new, Lock)
@@ -161,7 +160,7 @@ class Drift:
         from kagent_render.compiler.agentplugin.lock import AgentLock, find_agent_causes, read_agent_lock
         from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
 
-        text = self._output.read(path, _MAX_FILE_BYTES)
+        text = self._output.read(path, MAX_LOCK_BYTES)
         existing = read_agent_lock(text, self._project_path(path))
         if isinstance(existing, LockProblem):
             if existing.kind is LockProblemKind.NEWER_SCHEMA:
@@ -319,7 +318,7 @@ def _check_artifact_digests(old: Lock, new: Lock, compiled: CompiledPair) -> Ite
             if source_identity(source) == artifact.source
         )
         pins = compiled.resolved[template.key].artifacts
-        origins = {pin.tree_digest: pin.location for pin in pins if pin.identity == artifact.source}
+        origins = {pin.tree_digest: pin.location for identity, pin in pins if identity == artifact.source}
         origin = origins.get(artifact.tree_digest, "")
         failure = digest_mismatch_error(source, change.expected, change.actual, origin, change.skill)
         diagnostic = template.document.diagnostic(failure.reason, field, failure.message, hint=failure.hint)

@@ -13,14 +13,14 @@ from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
+from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader
+from kagent_render.common.fs import MemoryFiles, OutputReader
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock, LockedArtifact
-from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection, tree_digest
 from kagent_render.manifests.packages.plugin import select_plugin_files
@@ -28,6 +28,7 @@ from kagent_render.manifests.source_identity import format_source, identity_key,
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
+from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks
 from kagent_render.pipeline.working_copy import WorkingCopy
 
 if TYPE_CHECKING:
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
 SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
 
 _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
-_MAX_LOCK_BYTES = 64 * 1024 * 1024
 _ARTIFACTS_SECTION = b"\n  artifacts:\n"
 """A lock without this text has no artifacts and does not need to be parsed."""
 
@@ -166,29 +166,19 @@ class LazyFetchers(dict[type["Origin"], "Fetcher"]):
         self._config = config
 
     def __missing__(self, kind: type[Origin]) -> Fetcher:
-        self[kind] = fetcher = _FETCHER_FACTORIES[kind](self._config)
-        return fetcher
+        if kind is OciSource:
+            from kagent_render.artifacts.oci.fetcher import OciFetcher
 
+            self[kind] = OciFetcher(self._config.oci)
+        elif kind is GitSource:
+            from kagent_render.artifacts.git import GitFetcher
 
-def _oci_fetcher(config: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.oci.fetcher import OciFetcher
+            self[kind] = GitFetcher()
+        else:
+            from kagent_render.artifacts.s3 import S3Fetcher
 
-    return OciFetcher(config.oci)
-
-
-def _git_fetcher(_: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.git import GitFetcher
-
-    return GitFetcher()
-
-
-def _s3_fetcher(config: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.s3 import S3Fetcher
-
-    return S3Fetcher(config.s3)
-
-
-_FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source: _s3_fetcher}
+            self[kind] = S3Fetcher(self._config.s3)
+        return self[kind]
 
 
 class LockCheckedCache:
@@ -234,11 +224,10 @@ def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSele
 
 
 def _locked_artifacts(output: OutputReader) -> Iterator[LockedArtifact]:
-    for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
-        parsed = classify_path(path)
-        if parsed is None or parsed.pair is None or parsed.role is not FileRole.LOCK:
+    for owner, path in find_locks(output):
+        if not isinstance(owner, PairRef):
             continue
-        text = output.read(path, _MAX_LOCK_BYTES)
+        text = output.read(path, MAX_LOCK_BYTES)
         lock = read_lock(text, path) if _ARTIFACTS_SECTION in text else None
         if isinstance(lock, Lock):
             yield from (

@@ -14,9 +14,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
+from kagent_render.common.fs import MAX_READ_BYTES, OutputReader, Subdirectory
 from kagent_render.compiler.output.layout import (
-    FileRole,
     Owner,
     classify_path,
     lock_path,
@@ -34,7 +33,7 @@ from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.roots import Root, open_commit, open_output
-from kagent_render.pipeline.sync import Comparison
+from kagent_render.pipeline.sync import Comparison, find_locks
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.discovery import Sources, discover_sources
 from kagent_render.sources.overlays import Kustomizations
@@ -84,15 +83,14 @@ def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sour
 
 
 def _locked_plugins(output: OutputReader) -> Iterator[str]:
-    for path in [entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE]:
-        info = classify_path(path)
-        if info and info.role is FileRole.LOCK and isinstance(info.owner, PlatformAgentRef):
+    for owner, path in find_locks(output):
+        if isinstance(owner, PlatformAgentRef):
             from kagent_render.compiler.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
 
             result = read_agent_lock(output.read(path, MAX_READ_BYTES), path)
             lock = result if isinstance(result, AgentLock) else result.lock
             for plugin in lock.plugins if lock else ():
-                yield f"{info.owner.namespace}/{plugin.name}"
+                yield f"{owner.namespace}/{plugin.name}"
 
 
 def _escalate(

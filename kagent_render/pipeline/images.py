@@ -12,7 +12,7 @@ from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.fs import OutputEntryKind, OutputReader
+from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.agentplugin.lock import (
     AgentLock,
     pinned_images,
@@ -21,19 +21,18 @@ from kagent_render.compiler.agentplugin.lock import (
 )
 from kagent_render.compiler.agentplugin.model import PluginImage, PullFailure, ResolvedImages
 from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
-from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plugin_images import mark_uninspected, resolve_images
 from kagent_render.pipeline.roots import Root, open_outputs
+from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks
 
 if TYPE_CHECKING:
     from kagent_render.compiler.agentplugin.model import ImageOutcome
 
 
-_MAX_LOCK_BYTES = 64 * 1024 * 1024
 _LOST_PINS_HINT = (
     "restore the lock from Git to keep its image digests, or run"
     " `kagent-render render --update-images` to resolve the tags again"
@@ -140,10 +139,8 @@ def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
 
     For example, an image that was looked up as `plugin:v1@sha256:...` is reported as `plugin:v1`.
     """
-    if isinstance(outcome, PluginImage):
-        return PluginImage(reference, outcome.digest, outcome.manifest, outcome.note)
     return (
-        PullFailure(reference, outcome.cause, outcome.hint) if isinstance(outcome, PullFailure) else outcome
+        outcome if isinstance(outcome, ArtifactError) else dataclasses.replace(outcome, reference=reference)
     )
 
 
@@ -170,18 +167,13 @@ def _read_locks(root: Root, config: RenderConfig) -> _LockedImages:
 
 
 def _add_locks(output: OutputReader, config: RenderConfig, locks: _LockedImages, *, merging: bool) -> None:
-    for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
-        parsed = classify_path(path)
-        if (
-            parsed is None
-            or parsed.role is not FileRole.LOCK
-            or not isinstance(parsed.owner, PlatformAgentRef)
-        ):
+    for owner, path in find_locks(output):
+        if not isinstance(owner, PlatformAgentRef):
             continue
-        lock = read_agent_lock(output.read(path, _MAX_LOCK_BYTES), f"{config.output}/{path}")
+        lock = read_agent_lock(output.read(path, MAX_LOCK_BYTES), f"{config.output}/{path}")
         if not isinstance(lock, AgentLock):
             if not (merging and lock.kind is LockProblemKind.CONFLICT):
-                locks.damaged[parsed.owner] = _damaged_lock_diagnostic(lock)
+                locks.damaged[owner] = _damaged_lock_diagnostic(lock)
             if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
                 continue
             lock = lock.lock  # only the formatting differs, so the digests are still valid

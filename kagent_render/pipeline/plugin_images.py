@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -272,16 +272,10 @@ def _read_requirements(members: Members, key: str, name_key: str, problems: list
             f"has `{key}` set to something other than a list of at most {_MAX_REQUIREMENTS} entries"
         )
         return ()
-    names = list(_requirement_names(entries, name_key))
+    names: list[Any] = [entry.get(name_key) if isinstance(entry, dict) else entry for entry in entries]
     if not all(_is_name(name) for name in names):
         problems.append(f"has `{key}` with an entry that is neither a name nor a mapping with `{name_key}`")
     return tuple(dict.fromkeys(name for name in names if _is_name(name)))
-
-
-def _requirement_names(entries: list[Any], name_key: str) -> Iterator[Any]:
-    for entry in entries:
-        mapping: Mapping[str, Any] = entry if isinstance(entry, dict) else {name_key: entry}
-        yield mapping.get(name_key)
 
 
 def _is_name(value: object) -> bool:

@@ -130,5 +130,5 @@ def write_root(report: ProjectReport, progress: Progress) -> ProjectReport:
         lock_output(output, lambda: progress("Waiting for another kagent-render")),
     ):
         written = write_plan(compilation.plan, output)
-    changed = [f"{name}/{path}" for path in written.paths]
-    return dataclasses.replace(report, changed=changed, removed=len(written.removed))
+    changed = [f"{name}/{path}" for path in written.stale]
+    return dataclasses.replace(report, changed=changed, removed=len(written.orphaned))

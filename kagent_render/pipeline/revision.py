@@ -6,7 +6,7 @@ compute digests. The ActorTemplates and egress rules are therefore validated too
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -21,6 +21,7 @@ from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import LOCK_ONLY_TARGETS, TARGETS, V0_TARGET
+from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.toolpins import digest_definitions
 
@@ -152,8 +153,10 @@ def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> st
         read_rules(rules)
     except MalformedError as error:
         return f"are invalid: {error}"
-    if not all(_is_in_namespace(uri, lock.pair.namespace) for uri in _credential_uris(rules)):
-        return "refer to a credential in another namespace"
+    # Otherwise a forged lock could make the gateway send another team's Secret to any host.
+    for field, text in walk_fields(list(rules)):
+        if field[-1] == "credentialUri" and not _is_in_namespace(text, lock.pair.namespace):
+            return "refer to a credential in another namespace"
     return None
 
 
@@ -162,15 +165,3 @@ def _is_in_namespace(uri: str, namespace: str) -> bool:
     prefix = f"{_CREDENTIAL_PREFIX}{namespace}/"
     names = uri.removeprefix(prefix).split("/")
     return uri.startswith(prefix) and len(names) == 2 and not {"", ".", ".."}.intersection(names)
-
-
-def _credential_uris(value: object) -> Iterator[str]:
-    if isinstance(value, dict):
-        for name, inner in value.items():
-            if name == "credentialUri":
-                yield str(inner)
-            else:
-                yield from _credential_uris(inner)
-    elif isinstance(value, list | tuple):
-        for inner in value:
-            yield from _credential_uris(inner)

@@ -108,7 +108,7 @@ def open_directory(options: RunOptions, reader: Reader | None = None) -> Root:
     root = _open_root(
         options,
         base,
-        "/".join(options.path.resolve().relative_to(base).parts),
+        _relative_path(options.path, base),
         reader or _open_reader(options, base),
         repository,
     )
@@ -156,11 +156,9 @@ def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Ro
     With `nested`, open both the containing project and those below the path. `nested` is ignored if the
     manifests come from stdin, because they belong to a single project.
     """
-    path = options.path.resolve()
     repository, base = _find_repository(options)
     reader = _open_reader(options, base)
-    relative = path.relative_to(base).as_posix()
-    directory = "" if relative == "." else relative
+    directory = _relative_path(options.path, base)
     open_root = partial(_open_root, options, base, reader=reader, repository=repository)
     roots = {repo_path: open_root(repo_path) for repo_path in find_roots(reader, directory)}
     if nested and options.stdin is None:
@@ -173,10 +171,8 @@ def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Ro
 
 def list_nested_roots(options: RunOptions) -> list[str]:
     """List the repository paths of all projects below `options.path`, including nested ones."""
-    path = options.path.resolve()
     _, base = _find_repository(options)
-    relative = path.relative_to(base).as_posix()
-    return roots_among(_open_reader(options, base).files("" if relative == "." else relative).paths)
+    return roots_among(_open_reader(options, base).files(_relative_path(options.path, base)).paths)
 
 
 def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None) -> list[Root]:
@@ -200,8 +196,7 @@ def list_root_paths(path: Path) -> list[str]:
     """List the project directory that contains `path`, or else those below it, relative to `path`."""
     path = path.resolve()
     base = find_work_tree_root(path) or Path(path.anchor)
-    relative = path.relative_to(base).as_posix()
-    repo_paths = find_roots(WorkTree(base), "" if relative == "." else relative)
+    repo_paths = find_roots(WorkTree(base), _relative_path(path, base))
     return sorted(Path(os.path.relpath(base / repo_path, path)).as_posix() for repo_path in repo_paths)
 
 
@@ -224,6 +219,11 @@ def _find_repository(options: RunOptions) -> tuple[Path | None, Path]:
     if repository is None and (options.staged or options.revision):
         repository = path
     return repository, repository or Path(path.anchor)
+
+
+def _relative_path(path: Path, base: Path) -> str:
+    """Return a directory's path below `base` as readers take it: with `/`, and empty for `base` itself."""
+    return "/".join(path.resolve().relative_to(base).parts)
 
 
 def _open_reader(options: RunOptions, base: Path) -> Reader:

@@ -37,6 +37,8 @@ from kagent_render.manifests.paths import KUSTOMIZATION
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
+MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
+
 _WRITE_ORDER: Final = (FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.ATTRIBUTES)
 
 # Manifests are removed after locks, so that an interrupted run still recognizes the directory as managed.
@@ -103,6 +105,14 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
             entry.path for entry in entries if entry.kind is OutputEntryKind.EMPTY_DIRECTORY
         ),
     )
+
+
+def find_locks(output: OutputReader) -> Iterator[tuple[Owner, str]]:
+    """Yield the agent or PlatformAgent and the path of each lock in an output directory, sorted by path."""
+    for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
+        info = classify_path(path)
+        if info and info.owner and info.role is FileRole.LOCK:
+            yield info.owner, path
 
 
 def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
@@ -192,6 +202,7 @@ def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
 
 
 def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only: bool = False) -> bool:
+    # One more byte reveals a file that only starts with `content`.
     return output.read(path, len(content) + (not prefix_only)) == content
 
 
@@ -216,22 +227,8 @@ def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str
             yield entry.path
 
 
-@value_class
-class WriteResult:
-    """The sorted paths that a write created, changed and removed."""
-
-    created: tuple[str, ...]
-    changed: tuple[str, ...]
-    removed: tuple[str, ...]
-
-    @property
-    def paths(self) -> tuple[str, ...]:
-        """Every path that was created, changed or removed."""
-        return tuple(sorted((*self.created, *self.changed, *self.removed)))
-
-
-def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
-    """Update the directory to contain the files in `plan`, writing only the files that differ.
+def write_plan(plan: OutputPlan, output: OutputDirectory) -> Comparison:
+    """Update the directory to contain the files in `plan`, and return how it differed before.
 
     Raises:
         OutputBlockedError: An existing entry is in the way of a file to write.
@@ -244,7 +241,7 @@ def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
         output.remove(path)
     _write_files(plan, comparison, output)
     _remove_files(comparison, output)
-    return WriteResult(comparison.missing, comparison.changed, comparison.orphaned)
+    return comparison
 
 
 def _write_files(plan: OutputPlan, comparison: Comparison, output: OutputDirectory) -> None:

@@ -33,7 +33,8 @@ from kagent_render.common.diagnostics.model import (
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import find_first_differing_line
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import OutputDirectory, Reader, ReadError
+from kagent_render.common.fs import Reader, ReadError
+from kagent_render.compiler.output.layout import temporary_path
 from kagent_render.compiler.usage import ArtifactUses, find_artifact_uses
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource
@@ -370,26 +371,21 @@ def write_store(
             if name in names:
                 _remove_content(name, directory)
             for path, file in package.files.items():
-                directory.create(f"{_temporary_name(name)}/{path}", file.data, executable=file.executable)
-            directory.replace(_temporary_name(name), name)
+                directory.create(f"{temporary_path(name)}/{path}", file.data, executable=file.executable)
+            directory.replace(temporary_path(name), name)
         for name, data in plan.files.items():
             if data is None:
                 directory.remove(name)
             else:
-                directory.create(_temporary_name(name), data)
-                directory.replace(_temporary_name(name), name)
+                directory.write(name, data)
         for name in filter(_CONTENT.fullmatch, plan.removed):
             _remove_content(name, directory)
 
 
-def _remove_content(name: str, directory: OutputDirectory) -> None:
+def _remove_content(name: str, directory: DiskOutput) -> None:
     # Rename first, so that an interrupted removal never leaves partial content under a digest's name.
-    directory.replace(name, _temporary_name(name))
-    directory.remove_tree(_temporary_name(name))
-
-
-def _temporary_name(name: str) -> str:
-    return f".{name}.kagent-render~"
+    directory.replace(name, temporary_path(name))
+    directory.remove_tree(temporary_path(name))
 
 
 def _report_unused(

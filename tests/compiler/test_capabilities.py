@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.compiler.adapters import get_adapter
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN, CapabilityRecord
-from kagent_render.compiler.capabilities.loader import ADAPTERS, load_catalog
+from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.compiler.targets.boundary import compile_boundary
 from kagent_render.manifests.hub import ArtifactSource, OciSource, Variant
 from tests.compiler.boundaries import POLICY, agent, bundle, skill, template
@@ -29,8 +29,8 @@ each_record = pytest.mark.parametrize("record", RECORDS, ids=lambda record: reco
 
 def test_every_adapter_has_one_default() -> None:
     defaults = sorted(record.adapter for record in RECORDS if record.default)
-    assert defaults == sorted(ADAPTERS)
-    assert {get_adapter(variant).NAME for variant in Variant} == set(ADAPTERS)
+    assert defaults == ["byo", "claude", "codex", "python"]
+    assert {get_adapter(variant).NAME for variant in Variant} == set(defaults)
 
 
 def test_every_pinned_runtime_has_a_record() -> None:

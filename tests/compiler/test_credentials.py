@@ -207,7 +207,7 @@ def test_binds_every_secret() -> None:
         llm=f"{{model: m, {KEY}}}",
     )
     assert found.diagnostics == []
-    references = {variable.name for variable in found.boundary.credentials}
+    references = {variable.name for variable in found.boundary.env if not isinstance(variable.value, str)}
     assert {variable for binding in found.bindings for variable in binding.variables} == references
 
 

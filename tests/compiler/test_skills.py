@@ -55,8 +55,8 @@ def test_pins_standalone_skill() -> None:
         WHOLE,
         "spec.skills[0].name",
     )
-    assert artifact.tree_digest == found.digest
-    assert artifact.manifest is None
+    assert artifact.selection.tree_digest == found.digest
+    assert artifact.selection.manifest is None
     assert artifact.identity == {"oci": REFERENCE}
 
 
@@ -75,8 +75,8 @@ def test_pins_plugin_skill_by_subpath(source: str, key: ArtifactSource, path: st
     (found,), (artifact,) = content.skills, content.artifacts
     assert found.source == ArtifactSource(ORIGIN, path)
     assert format_field(found.provenance.field) == "spec.plugins[0].skills[0]"
-    assert artifact.manifest == ("practices", "1.2.0")
-    assert [(pinned.name, pinned.digest) for pinned in artifact.skills] == [("one", found.digest)]
+    assert artifact.selection.manifest == ("practices", "1.2.0")
+    assert artifact.selection.skills == {"one": found.digest}
 
 
 def test_unselected_skills_do_not_affect_digests() -> None:
@@ -91,7 +91,7 @@ def test_selected_content_affects_digests() -> None:
     other["skills/one/notes.md"] = PackageFile(b"more")
     spec = f"plugins: [{plugin_entry('one')}]"
     before, after = (pin(spec, {WHOLE: package})[0] for package in (plugin("one"), Package(other)))
-    assert before.artifacts[0].tree_digest != after.artifacts[0].tree_digest
+    assert before.artifacts[0].selection.tree_digest != after.artifacts[0].selection.tree_digest
     assert before.skills[0].digest != after.skills[0].digest
 
 

@@ -428,6 +428,14 @@ def test_merges_keys_of_manifests_that_create_the_same_secret() -> None:
     assert inventory.secrets["team", "s"].keys == {"a", "b", "c"}
 
 
+def test_external_secret_with_malformed_data_has_no_keys() -> None:
+    inventory, _ = decode_text(
+        "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {data: 5}\n"
+    )
+    assert not inventory.secrets["team", "s"].keys
+
+
 def test_discards_secret_values() -> None:
     inventory, _ = decode_text(
         "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\nstringData: {a: hush}\n"

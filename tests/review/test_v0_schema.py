@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.compiler.v0.agents import compile_agents
+from kagent_render.compiler.v0.agents import compile_v0_agents
 from kagent_render.compiler.v0.lock import pin_agent
 from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.v0 import AGENT_SHAPE
@@ -58,7 +58,7 @@ def list_facts(version: str, spec: dict[str, Any]) -> list[Fact]:
     spec = {"type": "BYO", **spec} if "byo" in spec else spec
     metadata = {"name": "clerk", "namespace": "shop"}
     value = {"apiVersion": f"kagent.dev/{version}", "kind": "Agent", "metadata": metadata, "spec": spec}
-    (agent,) = compile_agents(read_objects("agent.json", json.dumps(value).encode()))
+    (agent,) = compile_v0_agents(read_objects("agent.json", json.dumps(value).encode()))
     assert agent.compiled, agent.diagnostics
     return [*lock_facts(pin_agent(agent)), *v0_facts(agent)]
 

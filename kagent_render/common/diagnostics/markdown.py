@@ -5,6 +5,7 @@ Messages can quote untrusted manifests, so all text is escaped to prevent links,
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -108,13 +109,8 @@ def _format_omitted_roots(count: int) -> list[str]:
 
 def _count_fitting_lines(lines: Sequence[str], remaining: int) -> int:
     """Count how many of the leading lines fit in `remaining` bytes."""
-    count = 0
-    for line in lines:
-        remaining -= _count_bytes([line])
-        if remaining < 0:
-            break
-        count += 1
-    return count
+    totals = itertools.accumulate(_count_bytes([line]) for line in lines)
+    return sum(total <= remaining for total in totals)
 
 
 def _count_bytes(lines: Iterable[str]) -> int:

@@ -211,8 +211,8 @@ def serialize_diagnostic(diagnostic: Diagnostic) -> dict[str, Any]:
         "hint": diagnostic.hint,
         "object": serialize_object_ref(diagnostic.object),
         "field": diagnostic.field,
-        "source": _serialize_source(diagnostic.source),
-        "pair": _serialize_pair(diagnostic.pair),
+        "source": dataclasses.asdict(diagnostic.source) if diagnostic.source else None,
+        "pair": dataclasses.asdict(diagnostic.pair) if diagnostic.pair else None,
     }
 
 
@@ -226,15 +226,3 @@ def serialize_object_ref(ref: ObjectRef | None) -> dict[str, Any] | None:
         "namespace": ref.namespace,
         "name": ref.name,
     }
-
-
-def _serialize_source(source: SourcePosition | None) -> dict[str, Any] | None:
-    if source is None:
-        return None
-    return {"path": source.path, "line": source.line, "column": source.column}
-
-
-def _serialize_pair(pair: PairRef | None) -> dict[str, Any] | None:
-    if pair is None:
-        return None
-    return {"namespace": pair.namespace, "harness": pair.harness, "template": pair.template}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
@@ -99,10 +100,8 @@ def format_counts(diagnostics: Iterable[Diagnostic], *, notes_hidden: bool = Fal
 
     If `notes_hidden` is set, notes are counted as `3 notes with -v`, to tell the user how to see them.
     """
-    counts = {Severity.ERROR: 0, Severity.WARNING: 0, Severity.INFO: 0}
-    for diagnostic in diagnostics:
-        counts[diagnostic.severity] += 1
-    parts = [plural(count, _NOUNS[severity]) for severity, count in counts.items() if count]
+    counts = Counter(diagnostic.severity for diagnostic in diagnostics)
+    parts = [plural(counts[severity], noun) for severity, noun in _NOUNS.items() if counts[severity]]
     return ", ".join(parts) + (" with -v" if notes_hidden and counts[Severity.INFO] else "")
 
 

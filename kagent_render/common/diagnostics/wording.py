@@ -23,10 +23,15 @@ def plural(count: int, noun: str, plural_form: str | None = None) -> str:
     return f"{count} {noun if count == 1 else plural_form or noun + 's'}"
 
 
+def join_words(words: Sequence[str], conjunction: str) -> str:
+    """Join one or more words into a list such as "a, b and c"."""
+    *leading, last = words
+    return f"{', '.join(leading)} {conjunction} {last}" if leading else last
+
+
 def format_choices(names: Sequence[str]) -> str:
     """Format one or more alternatives as "`a`, `b` or `c`"."""
-    quoted = [f"`{name}`" for name in names]
-    return " or ".join(filter(None, (", ".join(quoted[:-1]), quoted[-1])))
+    return join_words([f"`{name}`" for name in names], "or")
 
 
 def format_size(size: int) -> str:

@@ -68,8 +68,7 @@ class Document:
     @cached_property
     def ref(self) -> ObjectRef:
         """The object's API version, kind, namespace and name. Each is None or "" unless set to a string."""
-        metadata = self.value.get("metadata")
-        metadata = metadata if isinstance(metadata, dict) else {}
+        metadata = as_mapping(self.value.get("metadata"))
         return ObjectRef(
             _string_or_none(self.value.get("apiVersion")) or "",
             _string_or_none(self.value.get("kind")) or "",

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 import re
+from decimal import Context, Decimal
 from json.encoder import encode_basestring
 from typing import Any, Final
 
@@ -72,33 +74,21 @@ def compact_json(value: Any) -> str:
     Raises:
         CanonicalFormError: The value cannot be represented in JSON.
     """
-    text = _encode(value, _UNSORTED)
-    if _INVALID_IN_YAML.search(text):
-        return _INVALID_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
-    return text
+    return _INVALID_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", _encode(value, _UNSORTED))
 
 
 def format_number(value: float) -> str:
     """Format a finite float as ECMAScript does (RFC 8785, section 3.2.2.3)."""
     if value == 0:
         return "0"
-    mantissa, _, exponent = repr(abs(value)).partition("e")
-    whole, _, fraction = mantissa.partition(".")
-    digits = (whole + fraction).lstrip("0")
-    point = int(exponent or 0) + len(whole) - (len(whole + fraction) - len(digits))
-    return ("-" if value < 0 else "") + _insert_decimal_point(digits.rstrip("0"), point)
+    number = shortest_decimal(value)
+    return f"{number:f}" if -6 <= number.adjusted() < 21 else f"{number:e}"
 
 
-def _insert_decimal_point(digits: str, point: int) -> str:
-    """Format the number `0.<digits> * 10**point`."""
-    if len(digits) <= point <= 21:
-        return digits + "0" * (point - len(digits))
-    if 0 < point <= 21:
-        return f"{digits[:point]}.{digits[point:]}"
-    if -6 < point <= 0:
-        return "0." + "0" * -point + digits
-    fraction = f".{digits[1:]}" if len(digits) > 1 else ""
-    return f"{digits[0]}{fraction}e{point - 1:+d}"
+def shortest_decimal(value: float) -> Decimal:
+    """Return the decimal with the fewest digits that reads back as this float."""
+    # With its own context, a digest does not depend on the precision that a library's caller has set.
+    return Decimal(repr(value)).normalize(Context(prec=17))
 
 
 def _encode(value: Any, encoder: json.JSONEncoder) -> str:
@@ -115,40 +105,31 @@ def _encode(value: Any, encoder: json.JSONEncoder) -> str:
 
 
 def _encode_in_python(value: Any, encoder: json.JSONEncoder) -> str:
-    out: list[str] = []
     try:
-        _write(value, (), out, encoder.sort_keys)
+        return _format_value(value, (), encoder.sort_keys)
     except RecursionError:
         raise CanonicalFormError((), "is nested too deeply or has a circular reference") from None
-    return "".join(out)
 
 
-def _write(value: Any, path: FieldPath, out: list[str], canonical: bool) -> None:
+def _format_value(value: Any, path: FieldPath, canonical: bool) -> str:
     if isinstance(value, dict):
-        _write_mapping(value, path, out, canonical)
-    elif isinstance(value, list | tuple):
-        opening = "["
-        for index, item in enumerate(value):
-            out.append(opening)
-            _write(item, (*path, index), out, canonical)
-            opening = ","
-        out.append("]" if value else "[]")
-    else:
-        out.append(_format_scalar(value, path, canonical))
+        return _format_mapping(value, path, canonical)
+    if isinstance(value, list | tuple):
+        items = [_format_value(item, (*path, index), canonical) for index, item in enumerate(value)]
+        return "[" + ",".join(items) + "]"
+    return _format_scalar(value, path, canonical)
 
 
-def _write_mapping(value: dict[Any, Any], path: FieldPath, out: list[str], canonical: bool) -> None:
+def _format_mapping(value: dict[Any, Any], path: FieldPath, canonical: bool) -> str:
     for key in value:
         if not isinstance(key, str):
             raise CanonicalFormError(path, "has a key that is not a string")
         if _UNPAIRED_SURROGATE.search(key):
             raise CanonicalFormError(path, "has a key with an unpaired surrogate")
-    opening = "{"
+    members = []
     for key in sorted(value, key=_utf16_units) if canonical else value:
-        out.append(f"{opening}{encode_basestring(key)}:")
-        _write(value[key], (*path, key), out, canonical)
-        opening = ","
-    out.append("}" if value else "{}")
+        members.append(f"{encode_basestring(key)}:{_format_value(value[key], (*path, key), canonical)}")
+    return "{" + ",".join(members) + "}"
 
 
 def _utf16_units(key: str) -> bytes:
@@ -167,7 +148,7 @@ def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
             raise CanonicalFormError(path, "is an integer beyond 2^53")
         return int.__repr__(value)
     if isinstance(value, float):
-        if value != value or value in (float("inf"), float("-inf")):
+        if not math.isfinite(value):
             raise CanonicalFormError(path, "is not a finite number")
         return format_number(value)
     raise CanonicalFormError(path, f"has the unsupported type `{type(value).__name__}`")

@@ -177,7 +177,7 @@ def _compose(data: bytes, source: SourceText, *, strict: bool) -> Iterator[Compo
     except YAMLError as error:
         message, hint = _translate_problem(getattr(error, "problem", None) or getattr(error, "reason", None))
         offset = _error_offset(error, data)
-        if _decode(data)[offset : offset + 1] == "\t":
+        if source.text[offset : offset + 1] == "\t":
             message, hint = _translate_problem("tab character")
         raise YAMLInvalidError(message, *source.lines.position(offset), hint) from None
 
@@ -202,7 +202,8 @@ def _locate_later(document: ComposedDocument, source: SourceText) -> YAMLDocumen
 
 def _locate_now(document: ComposedDocument, source: SourceText) -> YAMLDocument:
     value = strip_secret_values(document.value)
-    return YAMLDocument(value, _build_eager_locator(source, document.start, document.end, value))
+    positions = _prune_positions(trace_document(source.text[document.start : document.end]), value)
+    return YAMLDocument(value, EagerLocator(positions, document.start, source.lines))
 
 
 def _error_offset(error: YAMLError, data: bytes) -> int:
@@ -347,9 +348,8 @@ class _Tracer:
         if isinstance(event, AliasEvent):
             return event_offset(event), self._anchors[event.anchor or ""][0][1]
         node = event_offset(event), find_literal(event, self._text)
-        if event.anchor is None:
-            return node
-        self._anchors[event.anchor] = node, scalar_value(event, self._tagged_text)
+        if event.anchor is not None:
+            self._anchors[event.anchor] = node, scalar_value(event, self._tagged_text)
         return node
 
     def _key(self, event: Any) -> Any:
@@ -435,23 +435,19 @@ class EagerLocator:
 
     def locate(self, field: FieldPath) -> LineColumn:
         """Return the line and column of a field."""
-        return self.lines.position(self.start + _find_offset(self.root, field))
+        offset, _ = _find_node(self.root, field)
+        return self.lines.position(self.start + offset)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
         """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
-        literal = _literal_at(self.root, field)
-        if literal is None:
+        _, literal = _find_node(self.root, field)
+        if not isinstance(literal, LiteralBlock):
             return None
         return self.lines.position(self.start + literal.index)[0], literal.indentation
 
 
-def _build_eager_locator(source: SourceText, start: int, end: int, value: Any) -> EagerLocator:
-    root = trace_document(source.text[start:end])
-    return EagerLocator(_prune_positions(root, value), start, source.lines)
-
-
-def _find_offset(node: PositionNode, field: FieldPath) -> int:
-    """Return the offset of `field`, or of its nearest ancestor if it is missing."""
+def _find_node(node: PositionNode, field: FieldPath) -> PositionNode:
+    """Return the offset and children of `field`, or only its nearest ancestor's offset if it is missing."""
     index, children = node
     for step in field:
         if isinstance(children, dict) and isinstance(step, str) and step in children:
@@ -459,20 +455,8 @@ def _find_offset(node: PositionNode, field: FieldPath) -> int:
         elif isinstance(children, list) and isinstance(step, int) and 0 <= step < len(children):
             index, children = children[step]
         else:
-            break
-    return index
-
-
-def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
-    for step in field:
-        children = node[1]
-        if isinstance(children, dict) and isinstance(step, str) and step in children:
-            node = children[step][1]
-        elif isinstance(children, list) and isinstance(step, int) and 0 <= step < len(children):
-            node = children[step]
-        else:
-            return None
-    return node[1] if isinstance(node[1], LiteralBlock) else None
+            return index, None
+    return index, children
 
 
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:

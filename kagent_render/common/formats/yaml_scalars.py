@@ -6,9 +6,11 @@ import base64
 import math
 import re
 import struct
+from calendar import monthrange
 from typing import Final
 
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.json import shortest_decimal
 
 Scalar = str | int | float | bool | None
 
@@ -93,7 +95,7 @@ def to_json_value(value: Scalar) -> Scalar:
         raise ScalarError("infinity and NaN cannot be represented in JSON")
     if not value.is_integer():
         return value
-    return int(value) if abs(value) < 2**53 else _shortest_integer(value)
+    return int(shortest_decimal(value))  # `1e23` is 10**23, but `int(1e23)` is not.
 
 
 def to_json_key(value: Scalar) -> str:
@@ -119,7 +121,7 @@ def is_timestamp(text: str) -> bool:
     part = {name: int(digits) for name, digits in match.groupdict("0").items() if digits.isdigit()}
     return (
         1 <= part["month"] <= 12
-        and 1 <= part["day"] <= _days_in_month(part["year"], part["month"])
+        and 1 <= part["day"] <= monthrange(part["year"], part["month"])[1]
         and part["hour"] < 24
         and part["minute"] < 60
         and part["second"] < 60
@@ -173,13 +175,6 @@ def _decode_binary(text: str) -> str:
     return re.sub("[\udc80-\udcff]", "\ufffd", decoded)
 
 
-def _shortest_integer(value: float) -> int:
-    """Convert a float to the integer that it prints as: `1e23` becomes exactly 10**23, unlike with `int`."""
-    from decimal import Decimal
-
-    return int(Decimal(repr(value)))
-
-
 def _format_float_key(value: float) -> str:
     """Format a float key as `sigs.k8s.io/yaml` does: as a float32, with Go's `%g` verb."""
     if math.isnan(value):
@@ -190,32 +185,19 @@ def _format_float_key(value: float) -> str:
         single = math.copysign(math.inf, value)
     if math.isinf(single):
         return ".inf" if single > 0 else "-.inf"
-    mantissa, exponent = _shortest_single(single)
-    if -4 <= exponent < 6:
-        return _format_positional(mantissa, exponent)
-    return f"{mantissa}e{exponent:+03d}"
+    return format_go_float(_shortest_single(single))
 
 
-def _shortest_single(single: float) -> tuple[str, int]:
-    text = ""
-    for digits in range(9):
-        text = f"{single:.{digits}e}"
-        if struct.pack("f", float(text)) == struct.pack("f", single):
-            break
-    mantissa, _, exponent = text.partition("e")
-    return mantissa, int(exponent)
+def _shortest_single(single: float) -> float:
+    """Round a float32 to the fewest digits that identify it. Nine are always enough."""
+    rounded = (float(f"{single:.{digits}e}") for digits in range(9))
+    return next(number for number in rounded if struct.pack("f", number) == struct.pack("f", single))
 
 
-def _format_positional(mantissa: str, exponent: int) -> str:
-    sign = "-" if mantissa.startswith("-") else ""
-    digits = mantissa.lstrip("-").replace(".", "")
-    if exponent < 0:
-        return f"{sign}0.{'0' * (-exponent - 1)}{digits}"
-    whole, fraction = digits[: exponent + 1].ljust(exponent + 1, "0"), digits[exponent + 1 :]
-    return f"{sign}{whole}.{fraction}" if fraction else f"{sign}{whole}"
-
-
-def _days_in_month(year: int, month: int) -> int:
-    if month == 2:
-        return 29 if year % 4 == 0 and (year % 100 != 0 or year % 400 == 0) else 28
-    return 30 if month in (4, 6, 9, 11) else 31
+def format_go_float(value: float) -> str:
+    """Format a finite float like Go's `%g`, with the fewest digits that read back as the same value."""
+    number = shortest_decimal(value)
+    if -4 <= number.adjusted() < 6:
+        return f"{number:f}"
+    mantissa = f"{number:e}".partition("e")[0]
+    return f"{mantissa}e{number.adjusted():+03d}"

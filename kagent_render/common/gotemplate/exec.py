@@ -98,10 +98,9 @@ class Template:
         """
         execution = Execution(include, Budget(limits))
         try:
-            run_steps(
-                execute(self.definitions, _ROOT_TEMPLATE, _context_struct(context), execution),
-                _too_deep_error,
-            )
+            dot = _context_struct(context)
+            frame = _Frame(self.definitions, execution, dot)
+            run_steps(frame.walk(dot, self.definitions[_ROOT_TEMPLATE]), _too_deep_error)
             return RenderedTemplate(execution.output(), tuple(execution.included))
         except EvaluationError as error:
             message = str(error)
@@ -199,16 +198,6 @@ class _Flow(Enum):
 
 
 _FLOWS: Final = {"break": _Flow.BREAK, "continue": _Flow.CONTINUE}
-
-
-def execute(
-    definitions: Mapping[bytes, tuple[Node, ...]], name: bytes, dot: Value, execution: Execution
-) -> Step[object]:
-    """Return a generator that executes the template `name` with `.` set to `dot`.
-
-    Nothing is executed until the caller passes the generator to `run_steps`.
-    """
-    return _Frame(definitions, execution, dot).walk(dot, definitions[name])
 
 
 class _Frame:

@@ -194,7 +194,7 @@ class Printer:
     def _integer(self, value: int | Byte, verb: str) -> bytes | None:
         if isinstance(value, Byte):
             if verb == "v" and self.flags.sharp_v:
-                return self._byte_in_go_syntax(value.value)
+                return _fmt_integer(value.value, 16, "v", dataclasses.replace(self.flags, sharp=True))
             value = value.value
         if verb in _INTEGER_BASES:
             return _fmt_integer(value, _INTEGER_BASES[verb], verb, self.flags)
@@ -203,12 +203,6 @@ class Printer:
         if verb == "q":
             return _fmt_quoted_character(value, self.flags)
         return _fmt_unicode(value, self.flags) if verb == "U" else None
-
-    def _byte_in_go_syntax(self, value: int) -> bytes:
-        sharp, self.flags.sharp = self.flags.sharp, True
-        text = _fmt_integer(value, 16, "v", self.flags)
-        self.flags.sharp = sharp
-        return text
 
 
 class _Formatter:
@@ -428,8 +422,7 @@ def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
 def _fmt_unicode(value: int, flags: Flags) -> bytes:
     """Format a code point as `U+0041`, or as `U+0041 'A'` with the `#` flag."""
     code = value & _UINT64
-    text = f"U+{code:X}" if flags.precision is None else f"U+{code:0{flags.precision}X}"
-    text = f"U+{text[2:].rjust(4, '0')}"
+    text = "U+" + f"{code:X}".zfill(max(flags.precision or 0, 4))
     if flags.sharp and code <= _MAX_RUNE and runes.is_printable(code):
         text += f" '{chr(code)}'"
     return pad(text.encode(), flags, zeros=False)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
+from urllib.parse import quote_plus
 
 from kagent_render.common.gotemplate import runes
 from kagent_render.common.gotemplate.errors import Budget, EvaluationError
@@ -33,10 +34,6 @@ _JS: Final = {
     "&": "\\u0026",
     "=": "\\u003D",
 }
-_UNRESERVED: Final = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~")
-_QUERY: Final = tuple(
-    chr(byte) if byte in _UNRESERVED else "+" if byte == 0x20 else f"%{byte:02X}" for byte in range(256)
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,8 +112,7 @@ def _simple_builtin(call: Callable[[Sequence[Value]], Value], arguments: int, **
 
 def _printf(values: Sequence[Value], budget: Budget) -> Value:
     text, *operands = values
-    if not isinstance(text, bytes):
-        raise EvaluationError("the first argument of `printf` must be a string")
+    assert isinstance(text, bytes)  # `takes_string`
     return sprintf(text, operands, budget)
 
 
@@ -203,7 +199,7 @@ def escape_js(values: Sequence[Value], budget: Budget) -> bytes:
 
 def escape_query(values: Sequence[Value], budget: Budget) -> bytes:
     """Implement the template function `urlquery`: join the values as text and escape it for a URL query."""
-    return "".join(_QUERY[byte] for byte in _print_arguments(values, budget)).encode()
+    return quote_plus(_print_arguments(values, budget)).encode()
 
 
 def _print_arguments(values: Sequence[Value], budget: Budget) -> bytes:

@@ -96,10 +96,7 @@ def tokenize(text: str) -> Iterator[Token]:
         TemplateSyntaxError: Go's lexer would reject the text.
     """
     pos = 0
-    while True:
-        opening = text.find(_OPEN, pos)
-        if opening < 0:
-            break
+    while (opening := text.find(_OPEN, pos)) >= 0:
         inside = opening + len(_OPEN)
         trims = text[inside : inside + 1] == "-" and text[inside + 1 : inside + 2] in tuple(_SPACES)
         shown = text[pos:opening].rstrip(_SPACES) if trims else text[pos:opening]
@@ -167,37 +164,37 @@ class _ActionLexer:
         return Token(kind, self.text[start : self.pos], start)
 
     def _scan(self) -> TokenKind:
-        c = self._peek()
-        if c in _SPACES:
+        character = self._peek()
+        if character in _SPACES:
             return self._space()
-        if c in '"`':
-            return self._string(c)
-        if c in "+-0123456789" or (c == "." and self._peek(1) in "0123456789"):
+        if character in '"`':
+            return self._string(character)
+        if character in "+-0123456789" or (character == "." and self._peek(1) in "0123456789"):
             return self._number()
-        if c == "$" or c == ".":
-            return self._name(TokenKind.VARIABLE if c == "$" else TokenKind.FIELD)
-        if is_alphanumeric(c):
+        if character == "$" or character == ".":
+            return self._name(TokenKind.VARIABLE if character == "$" else TokenKind.FIELD)
+        if is_alphanumeric(character):
             return self._word()
-        return self._constant_or_symbol(c)
+        return self._constant_or_symbol(character)
 
-    def _constant_or_symbol(self, c: str) -> TokenKind:
+    def _constant_or_symbol(self, character: str) -> TokenKind:
         self.pos += 1
-        if c == "'":
+        if character == "'":
             self._skip_quoted("'", "a character constant")
             return TokenKind.NUMBER
-        if c == ":":
+        if character == ":":
             if self._peek() != "=":
                 raise self._error("expected `=` after `:`")
             self.pos += 1
             return TokenKind.DECLARE
-        self.parens += {"(": 1, ")": -1}.get(c, 0)
+        self.parens += {"(": 1, ")": -1}.get(character, 0)
         if self.parens < 0:
             raise self._error("unmatched `)`")
-        if c in _SYMBOLS:
-            return _SYMBOLS[c]
-        if c.isascii() and is_printable(ord(c)):
+        if character in _SYMBOLS:
+            return _SYMBOLS[character]
+        if character.isascii() and is_printable(ord(character)):
             return TokenKind.CHARACTER
-        raise self._error(f"unexpected character U+{ord(c):04X} in an action")
+        raise self._error(f"unexpected character U+{ord(character):04X} in an action")
 
     def _space(self) -> TokenKind:
         start = self.pos
@@ -240,14 +237,14 @@ class _ActionLexer:
         return kind
 
     def _skip_name(self) -> None:
-        while (c := self._peek()) and is_alphanumeric(c):
+        while (character := self._peek()) and is_alphanumeric(character):
             self.pos += 1
         if not self._at_terminator():
             raise self._error(f"{quote_snippet(self._peek())} cannot follow a name")
 
     def _at_terminator(self) -> bool:
-        c = self._peek()
-        return not c or c in _TERMINATORS or self.text.startswith(_CLOSE, self.pos)
+        character = self._peek()
+        return not character or character in _TERMINATORS or self.text.startswith(_CLOSE, self.pos)
 
     def _number(self) -> TokenKind:
         start = self.pos
@@ -277,8 +274,8 @@ class _ActionLexer:
         return self.text[self.pos + ahead : self.pos + ahead + 1]
 
     def _accept(self, characters: str) -> bool:
-        c = self._peek()
-        accepted = bool(c) and c in characters
+        character = self._peek()
+        accepted = bool(character) and character in characters
         self.pos += accepted
         return accepted
 

@@ -422,7 +422,6 @@ class PipelineParser:
         first = self._stream.peek_word()
         operands: list[Operand] = []
         while True:
-            self._stream.peek_word()
             operand: Operand | None = yield self._operand()
             if operand is not None:
                 operands.append(operand)
@@ -434,8 +433,6 @@ class PipelineParser:
             elif token.kind is not TokenKind.PIPE:
                 self._stream.unexpected(token, "in a command")
             break
-        if not operands:
-            self._stream.fail("expected a value or a function call", first)
         return Command(tuple(operands), first.offset)
 
     def _operand(self) -> Step[Operand | None]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from fractions import Fraction
 from typing import Final
 
+from kagent_render.common.formats.yaml_scalars import format_go_float
 from kagent_render.common.gotemplate import runes
 from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
 
@@ -32,8 +34,6 @@ _MAX_INTEGER_DIGITS: Final = 64
 _MANTISSA_BITS: Final = 52
 _MIN_EXPONENT: Final = -1074
 _POINT_BIT: Final = 60
-_MIN_PLAIN_EXPONENT: Final = -4
-_MAX_PLAIN_EXPONENT: Final = 5
 _ESCAPE_OF: Final = {rune: "\\" + letter for letter, rune in _ESCAPES.items()}
 
 
@@ -46,20 +46,13 @@ def unquote(literal: str) -> bytes:
     inner = literal[1:-1]
     if literal[0] == "`":
         return inner.replace("\r", "").encode()
-    if "\\" not in inner:
-        return inner.encode()
     parts: list[bytes] = []
     pos = 0
-    while pos < len(inner):
-        escape = inner.find("\\", pos)
-        if escape < 0:
-            escape = len(inner)
+    while (escape := inner.find("\\", pos)) >= 0:
         parts.append(inner[pos:escape].encode())
-        if escape == len(inner):
-            break
         value, is_byte, pos = _parse_escape(inner, escape, '"')
         parts.append(bytes([value]) if is_byte else runes.encode(value))
-    return b"".join(parts)
+    return b"".join(parts) + inner[pos:].encode()
 
 
 def unquote_character(literal: str) -> int:
@@ -262,45 +255,14 @@ def format_float(value: float, verb: str, precision: int | None) -> str:
     if verb in "xX":
         return _format_hex(value, verb, precision)
     if precision is None:
-        return _format_shortest(value, verb)
+        return format_go_float(value).upper() if verb == "G" else format_go_float(value)
     return f"%.{precision}{verb}" % value
 
 
-def _format_shortest(value: float, verb: str) -> str:
-    digits, exponent = _shortest_digits(value)
-    sign = "-" if math.copysign(1, value) < 0 else ""
-    if not _MIN_PLAIN_EXPONENT <= exponent <= _MAX_PLAIN_EXPONENT:
-        tail = "." + digits[1:] if len(digits) > 1 else ""
-        return f"{sign}{digits[0]}{tail}{'E' if verb == 'G' else 'e'}{exponent:+03d}"
-    if exponent < 0:
-        return f"{sign}0.{'0' * (-exponent - 1)}{digits}"
-    whole = digits[: exponent + 1].ljust(exponent + 1, "0")
-    fraction = digits[exponent + 1 :]
-    return f"{sign}{whole}.{fraction}" if fraction else sign + whole
-
-
-def _shortest_digits(value: float) -> tuple[str, int]:
-    """Return the shortest decimal digits of a value and the exponent of the first digit."""
-    mantissa, _, exponent = repr(abs(value)).partition("e")
-    whole, _, fraction = mantissa.partition(".")
-    power = int(exponent or "0") + len(whole) - 1
-    digits = whole + fraction
-    stripped = digits.lstrip("0")
-    power -= len(digits) - len(stripped)
-    return (stripped.rstrip("0"), power) if stripped else ("0", 0)
-
-
 def _format_binary(value: float) -> str:
-    fraction, exponent = _split_mantissa(value)
-    return f"{fraction}p{exponent:+d}"
-
-
-def _split_mantissa(value: float) -> tuple[str, int]:
-    """Split a float into a signed integer mantissa and a binary exponent."""
-    sign = "-" if math.copysign(1, value) < 0 else ""
     _, exponent = math.frexp(value)
     power = max(exponent - _MANTISSA_BITS - 1, _MIN_EXPONENT) if value else _MIN_EXPONENT
-    return sign + str(int(math.ldexp(abs(value), -power))), power
+    return f"{math.ldexp(value, -power):.0f}p{power:+d}"
 
 
 def _format_hex(value: float, verb: str, precision: int | None) -> str:
@@ -321,8 +283,5 @@ def _format_hex(value: float, verb: str, precision: int | None) -> str:
 def _round_mantissa(mantissa: int, exponent: int, precision: int) -> tuple[int, int]:
     """Round to `precision` fractional hex digits, with ties to even."""
     drop = _POINT_BIT - 4 * precision
-    kept, rest = mantissa >> drop, mantissa & ((1 << drop) - 1)
-    if rest | (kept & 1) > 1 << (drop - 1):
-        kept += 1
-    mantissa = kept << drop
+    mantissa = round(Fraction(mantissa, 1 << drop)) << drop
     return (mantissa >> 1, exponent + 1) if mantissa >> (_POINT_BIT + 1) else (mantissa, exponent)

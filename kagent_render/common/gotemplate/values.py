@@ -111,14 +111,12 @@ def get_field(value: Value, name: str) -> Value:
     return value.fields[name]
 
 
+@dataclass(slots=True)
 class Cell(Generic[T]):
     """A mutable template variable."""
 
-    __slots__ = ("name", "value")
-
-    def __init__(self, name: str, value: T) -> None:
-        self.name = name
-        self.value = value
+    name: str
+    value: T
 
 
 class Scope(Generic[T]):

@@ -16,12 +16,17 @@ from kagent_render.compiler.bundle import (
     Requirement,
     ResolvedSkill,
 )
-from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.origins import s3_endpoint
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
-from kagent_render.manifests.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource
+from kagent_render.manifests.hub import (
+    ArtifactSource,
+    ConfigMapKeyRef,
+    ModelConfig,
+    S3Source,
+)
+from kagent_render.manifests.source_identity import source_identity
 
 KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
 """Maps the name of an API key's environment variable to the (header, value prefix) pairs that carry it."""
@@ -90,8 +95,8 @@ class Adapter(Protocol):
     CREDENTIAL_PREFIX: str
     KEY_HEADERS: KeyHeaders
 
-    def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Build a sandbox's configuration. `record` lists the features that its runtime supports."""
+    def adapt(self, bundle: Bundle, policy: Policy) -> AdapterOutput:
+        """Build a sandbox's configuration."""
         ...
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
@@ -133,11 +138,6 @@ def invoke_url(tool: DedicatedTool) -> str:
     return f"{INVOKE_PREFIX}{tool.path}"
 
 
-def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:
-    """Iterate over the tool bindings of an agent and its Shared agents."""
-    return (tool for member in agent.members() for tool in member.tools)
-
-
 def skill_resource(skill: ResolvedSkill, policy: Policy) -> dict[str, Any]:
     """Build the entry that a runtime uses to download a skill and verify the digest of its files."""
     return {
@@ -148,24 +148,12 @@ def skill_resource(skill: ResolvedSkill, policy: Policy) -> dict[str, Any]:
 
 
 def _source_entry(source: ArtifactSource, policy: Policy) -> dict[str, Any]:
-    origin = source.origin
-    entry: dict[str, Any]
-    if isinstance(origin, OciSource):
-        entry = {"oci": origin.reference}
-    elif isinstance(origin, GitSource):
-        entry = {"git": {"url": origin.url, "commit": origin.commit}}
-    else:
-        object_ = {
-            "endpoint": s3_endpoint(origin, policy.s3_endpoint, policy.s3_region),
-            "bucket": origin.bucket,
-            "key": origin.key,
-            "versionId": origin.version_id,
-        }
+    origin, entry = source.origin, source_identity(source)
+    if isinstance(origin, S3Source):
+        # The runtime cannot read `kagent-render.yaml`, so the project's defaults are written out.
+        entry["s3"] = {"endpoint": s3_endpoint(origin, policy.s3_endpoint, policy.s3_region), **entry["s3"]}
         if region := origin.region or policy.s3_region:
-            object_["region"] = region
-        entry = {"s3": object_}
-    if source.path:
-        entry["path"] = source.path
+            entry["s3"]["region"] = region
     return entry
 
 
@@ -198,7 +186,7 @@ def prompt_field(agent: AgentConfiguration) -> Provenance:
 
 def description_field(agent: AgentConfiguration) -> Provenance:
     """Return the `description` field of a sub-agent's binding, or of the top agent's template."""
-    return Provenance(agent.provenance.document, (*agent.provenance.field, "description"))
+    return agent.provenance.child("description")
 
 
 def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
@@ -212,15 +200,14 @@ def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]
         yield provider.model.model, Provenance(provider.model.document, ("spec", "model"))
     if output := agent.output_schema:
         yield compact_json(output.schema), output.provenance
-    for tool in agent.tools:
-        if isinstance(tool, McpTool):
-            yield from _server_strings(tool)
+    for tool in agent.mcp_tools:
+        yield from _server_strings(tool)
 
 
 def _server_strings(tool: McpTool) -> Iterator[tuple[str, Provenance]]:
     origin, server = tool.provenance, tool.server.server
     for index, name in enumerate(tool.tools):
-        yield name, Provenance(origin.document, (*origin.field, "tools", index))
+        yield name, origin.child("tools", index)
     yield server.url, Provenance(server.document, ("spec", "url"))
     for index, (_, value) in enumerate(tool.server.headers):
         if isinstance(value, str):

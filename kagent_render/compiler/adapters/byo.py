@@ -18,7 +18,6 @@ from kagent_render.compiler.adapters.python import (
     origins,
 )
 from kagent_render.compiler.bundle import Bundle
-from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.policy import Policy
 
 __all__ = [
@@ -35,6 +34,6 @@ __all__ = [
 NAME = "byo"
 
 
-def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
+def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build the runtime's configuration and A2A agent card. `model` is omitted if the template has none."""
-    return dataclasses.replace(python.adapt(bundle, policy, record), name=NAME)
+    return dataclasses.replace(python.adapt(bundle, policy), name=NAME)

@@ -40,9 +40,8 @@ def check_providers(
         if model.provider in supported:
             yield from check(member.provider)
             continue
-        yield chosen_by.document.diagnostic(
+        yield chosen_by.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
-            chosen_by.field,
             f"ModelConfig `{model.name}` uses provider `{model.provider}`, which {program} does not support",
             hint=f"use provider {format_choices(supported)}, or use a Harness that supports this feature",
         )

@@ -15,7 +15,6 @@ from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers, is_header_value
 from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
 from kagent_render.compiler.bundle import Bundle, Requirement
-from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
 
@@ -73,11 +72,7 @@ _BEDROCK_REGIONS = (
 """The Bedrock regions that Codex accepts."""
 
 
-def adapt(
-    bundle: Bundle,
-    policy: Policy,
-    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
-) -> AdapterOutput:
+def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Codex cannot apply."""
     return build_output(
         bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)

@@ -5,6 +5,7 @@ Key names and their order match the output of the kagent controller.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -35,8 +36,7 @@ from kagent_render.compiler.bundle import (
     Requirement,
     tool_protocol,
 )
-from kagent_render.compiler.capabilities import CapabilityRecord
-from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.env import Provenance
 from kagent_render.compiler.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
@@ -70,11 +70,7 @@ _GUARDRAIL_FIELDS = ("identifier", "version", "trace")
 _RESERVED_AGENT_NAME = "user"
 
 
-def adapt(
-    bundle: Bundle,
-    policy: Policy,
-    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
-) -> AdapterOutput:
+def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build the runtime's JSON configuration and the A2A agent card for one sandbox."""
     return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
 
@@ -88,13 +84,12 @@ def build_output(
     that the caller has already found.
     """
     diagnostics = list(problems)
-    members = bundle.agent.members()
     config = _agent_config(bundle.agent, bundle, policy, diagnostics)
     if bundle.harness.compaction:
         config["compaction"] = _compaction_config(bundle.harness.compaction, bundle, diagnostics)
     if engine != NAME:
         config["engine"] = engine
-    for member in members:
+    for member in bundle.agent.members():
         diagnostics += check_tool_names(member, bundle)
         if bundle.on_kagent_runtime:
             diagnostics += check_runtime_limits(member, engine)
@@ -102,7 +97,7 @@ def build_output(
         engine,
         version,
         models=model_variables(bundle),
-        servers=tuple(variable for member in members for variable in _mcp_env(member)),
+        servers=tuple(variable for tool in bundle.mcp_tools for variable in credential_env(tool.server)),
         documents=document_variables(
             bundle, {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle.agent)}
         ),
@@ -137,11 +132,6 @@ def origins(provider: Provider) -> tuple[str, ...]:
     return provider.origins
 
 
-def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
-    servers = [tool.server for tool in agent.tools if isinstance(tool, McpTool)]
-    return [variable for server in servers for variable in credential_env(server)]
-
-
 def _agent_config(
     agent: AgentConfiguration, bundle: Bundle, policy: Policy, diagnostics: list[Diagnostic]
 ) -> dict[str, Any]:
@@ -150,9 +140,8 @@ def _agent_config(
         config["model"], model_diagnostics = model_settings(provider)
         diagnostics.extend(model_diagnostics)
     config |= {"description": agent.description, "instruction": agent.instruction}
-    for tool in agent.tools:
-        if isinstance(tool, McpTool):
-            diagnostics.extend(check_ignored_server_fields(tool.server.server))
+    for tool in agent.mcp_tools:
+        diagnostics.extend(check_ignored_server_fields(tool.server.server))
     for key, tools in tools_by_key(agent.tools).items():
         if tools:
             config[key] = [_tool_entry(tool, bundle) for tool in tools]
@@ -201,6 +190,7 @@ def _tool_entry(tool: McpTool | DedicatedTool, bundle: Bundle) -> dict[str, Any]
         return {"params": params, "tools": [INVOKE]}
     entry: dict[str, Any] = {"params": _connection_params(tool.server)}
     pin = None if bundle.stock else tool.server.pin
+    # With a pin, "all tools" means the reviewed ones, and not those that the server adds later.
     if names := tool.tools or (pin and sorted(pin.tools)):
         entry["tools"] = list(names)
     if pin and bundle.on_kagent_runtime:
@@ -282,7 +272,7 @@ def _parse_number(text: str) -> float | None:
         number = float(text) if text.isascii() and "_" not in text and text == text.strip() else None
     except ValueError:
         return None
-    return number if number is not None and number - number == 0 else None
+    return number if number is not None and math.isfinite(number) else None
 
 
 def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
@@ -322,9 +312,8 @@ def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diag
         if name not in first:
             first[name] = description
         else:
-            yield provenance.document.diagnostic(
+            yield provenance.diagnostic(
                 Reason.NAME_INVALID,
-                provenance.field,
                 f"{description} and {first[name]} are both named `{name}`, so the runtime could call only"
                 " one",
                 hint="give the agent only one of them, or rename the binding or the tool",
@@ -335,15 +324,10 @@ def _tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[tuple[str
     """Yield (name, description, manifest field) for each of an agent's tools whose names could collide."""
     for tool in agent.tools:
         if isinstance(tool, McpTool) and not bundle.on_kagent_runtime:
-            origin = tool.provenance
+            description = f"a tool of the MCP server `{tool.server.server.name}`"
             for index, name in enumerate(tool.tools):
-                field = (*origin.field, "tools", index)
-                description = f"a tool of the MCP server `{tool.server.server.name}`"
-                yield name, description, Provenance(origin.document, field)
+                yield name, description, tool.provenance.child("tools", index)
         elif isinstance(tool, DedicatedTool) and bundle.on_kagent_runtime:
-            origin = Provenance(tool.provenance.document, (*tool.provenance.field, "name"))
-            yield runtime_name(tool.name), f"the Dedicated agent `{tool.name}`", origin
+            yield runtime_name(tool.name), f"the Dedicated agent `{tool.name}`", tool.provenance.child("name")
     for child in agent.children:
-        origin = child.provenance
-        description = f"the Shared agent `{child.name}`"
-        yield runtime_name(child.name), description, Provenance(origin.document, (*origin.field, "name"))
+        yield runtime_name(child.name), f"the Shared agent `{child.name}`", child.provenance.child("name")

@@ -12,7 +12,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import INVOKE_PREFIX
-from kagent_render.compiler.bundle import AgentConfiguration, McpTool, OutputSchema
+from kagent_render.compiler.bundle import AgentConfiguration, OutputSchema
 from kagent_render.compiler.output_schema import walk_schemas
 from kagent_render.compiler.providers import Provider, uses_ollama_cloud
 
@@ -47,7 +47,7 @@ def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Dia
     problems = [
         (agent.provider.model.document, problem) for problem in _model_problems(agent.provider, engine)
     ]
-    servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
+    servers = [tool.server.server for tool in agent.mcp_tools]
     problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
     problems += [(each.document, _RESERVED_URL) for each in servers if each.url.startswith(INVOKE_PREFIX)]
     if output := agent.output_schema:

@@ -15,9 +15,8 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters import python
-from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders, all_tools
+from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
 from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool, Requirement
-from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.mcp import credential_env
 from kagent_render.compiler.policy import Policy
@@ -48,15 +47,16 @@ class StockAdapter:
     def __post_init__(self) -> None:
         self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
 
-    def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
+    def adapt(self, bundle: Bundle, policy: Policy) -> AdapterOutput:
         """Return a sandbox's environment variables, built-in tools and diagnostics.
 
         The result also has a runtime configuration, which is never deployed: kagent's controller writes one.
         """
-        output = python.adapt(bundle, policy, record)
-        tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
+        output = python.adapt(bundle, policy)
         servers = [
-            variable for tool in tools for variable in credential_env(tool.server, self.CREDENTIAL_PREFIX)
+            variable
+            for tool in bundle.mcp_tools
+            for variable in credential_env(tool.server, self.CREDENTIAL_PREFIX)
         ]
         if bundle.harness.variant in (Variant.CLAUDE, Variant.CODEX):
             diagnostics = [*_check_claude_or_codex(bundle), *_check_servers(bundle)]
@@ -68,7 +68,7 @@ class StockAdapter:
                 for problem in output.diagnostics
                 if problem.is_error and problem.field != "metadata.name"
             ]
-            diagnostics += _check_token_passthrough(bundle, tools)
+            diagnostics += _check_token_passthrough(bundle)
         return replace(
             output,
             name=self.NAME,
@@ -181,7 +181,7 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
 
 def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
     variant, seen = bundle.harness.variant, set()
-    for tool in (tool for tool in bundle.agent.tools if isinstance(tool, McpTool)):
+    for tool in bundle.agent.mcp_tools:
         server, binding = tool.server.server, tool.provenance
         if server.name in seen:
             hint = f"merge the bindings of `{server.name}`, or {_OTHER_HARNESS}"
@@ -189,7 +189,7 @@ def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
         seen.add(server.name)
         yield from _check_variable_references(variant, tool)
         if variant is Variant.CLAUDE and tool.tools:
-            field = Provenance(binding.document, (*binding.field, "tools"))
+            field = binding.child("tools")
             hint = "remove the tool list, and limit the tools on the server itself"
             yield _ignored(
                 variant, field, f"this list, so the agent can call every tool of `{server.name}`", hint
@@ -222,11 +222,11 @@ def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diag
             )
 
 
-def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[Diagnostic]:
+def _check_token_passthrough(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report models and MCP servers that share an address but disagree about `tokenPassthrough`."""
     clients = [
         *((origin, provider.model) for provider in bundle.providers for origin in provider.origins),
-        *((tool.server.origin, tool.server.server) for tool in tools),
+        *((tool.server.origin, tool.server.server) for tool in bundle.mcp_tools),
     ]
     without_token = {origin: client for origin, client in clients if not client.spec.get("tokenPassthrough")}
     for origin, client in clients:
@@ -242,11 +242,9 @@ def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[D
 
 def _rejected(variant: Variant, origin: Provenance, problem: str, hint: str) -> Diagnostic:
     message = f"the `{variant}` runtime of kagent 1.0 {problem}"
-    return origin.document.diagnostic(Reason.CAPABILITY_UNSUPPORTED, origin.field, message, hint=hint)
+    return origin.diagnostic(Reason.CAPABILITY_UNSUPPORTED, message, hint=hint)
 
 
 def _ignored(variant: Variant, origin: Provenance, what: str, hint: str) -> Diagnostic:
     message = f"the `{variant}` runtime of kagent 1.0 ignores {what}"
-    return origin.document.diagnostic(
-        Reason.FIELD_IGNORED, origin.field, message, hint=hint, severity=Severity.WARNING
-    )
+    return origin.diagnostic(Reason.FIELD_IGNORED, message, hint=hint, severity=Severity.WARNING)

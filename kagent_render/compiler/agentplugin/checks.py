@@ -12,7 +12,6 @@ from kagent_render.compiler.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_B
 from kagent_render.compiler.agentplugin.configmap import CONFIG_HASH_ANNOTATION
 from kagent_render.compiler.agentplugin.environment import check_environment
 from kagent_render.compiler.agentplugin.model import (
-    BUILT_IN_PROFILES,
     PLATFORM_PROFILE,
     CompiledAgent,
     HermesManifest,
@@ -51,10 +50,9 @@ def check_agent(
 
 
 def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnostic]:
-    if plugin.profile:
-        if plugin.profile not in BUILT_IN_PROFILES:
-            yield _report_missing_profile(plugin)
-    elif front_door:
+    if plugin.profile not in ("", PLATFORM_PROFILE):  # The pod creates only these two at startup.
+        yield _report_missing_profile(plugin)
+    elif front_door and not plugin.profile:
         yield plugin.document.diagnostic(
             Reason.PLUGIN_NOT_SERVED,
             _PROFILE_FIELD,

@@ -1,7 +1,7 @@
 """Compile PlatformAgents with their plugins.
 
-`compile_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the kube-agents
-operator's result for one agent.
+`compile_platform_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the
+kube-agents operator's result for one agent.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ create that directory if a plugin were mounted inside it.
 _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 
 
-def compile_agents(
+def compile_platform_agents(
     documents: Sequence[Document],
     inventory: Inventory,
     kube_version: str | None,
@@ -98,11 +98,23 @@ def compile_agents(
     agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
     by_agent = _group_by_agent(plugins)
     required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
-    compiler = _AgentCompiler(
-        by_agent, inventory.secrets, kube_version, resolve(sorted(required)), init_containers=init_containers
-    )
+    resolved = resolve(sorted(required))
     outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
-    outcomes += [compiler.compile(agent) for agent in agents]
+    diagnostics: list[Diagnostic] = []
+    for agent in agents:
+        ref = _agent_ref(agent)
+        if errors := tuple(_check_resolved(agent, by_agent[ref], resolved)):
+            outcomes.append(AgentOutcome(ref, None, errors))
+            continue
+        images = _omit_registry_errors(
+            {name: resolved.selected[name] for name in required_images(agent, by_agent[ref])}
+        )
+        compiled = compile_agent(agent, by_agent[ref], kube_version, images, init_containers=init_containers)
+        outcomes.append(AgentOutcome(ref, compiled))
+        diagnostics += check_agent(compiled, images)
+        diagnostics += _check_plugins(compiled, resolved, inventory.secrets)
+
+    # A plugin is not an orphan if its agent may be in a file that could not be read.
     existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
     incomplete = unreadable_sources or any(
         _is_unidentified_agent(document, existing) for document in documents
@@ -110,7 +122,7 @@ def compile_agents(
     orphaned = () if incomplete else find_orphans(plugins, existing)
     return PlatformAgents(
         tuple(sorted(outcomes, key=lambda outcome: outcome.ref)),
-        tuple(escalate_warnings([*report_orphans(orphaned, existing), *compiler.diagnostics], strict=strict)),
+        tuple(escalate_warnings([*report_orphans(orphaned, existing), *diagnostics], strict=strict)),
         orphan_statuses(orphaned),
     )
 
@@ -122,62 +134,33 @@ def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef,
     return groups
 
 
-class _AgentCompiler:
-    """Compiles PlatformAgents. Problems that do not prevent writing output are collected in `diagnostics`."""
+def _check_resolved(
+    agent: PlatformAgent, plugins: Sequence[AgentPlugin], images: ResolvedImages
+) -> Iterator[Diagnostic]:
+    """Report the plugin images whose digest is unknown. Nothing else stops a valid PlatformAgent."""
+    required = required_images(agent, plugins)
+    for plugin in select_plugins(agent, plugins):
+        if plugin.image in required and isinstance(failure := images.selected[plugin.image], ArtifactError):
+            yield _image_diagnostic(plugin, failure, failure.message, Severity.ERROR)
+    # An unreadable lock may have pinned a tag, and a new lookup could silently select another image.
+    lock_error = images.lock_errors.get(_agent_ref(agent))
+    if lock_error is not None and any("@" not in name and name not in images.locked for name in required):
+        yield lock_error
 
-    def __init__(
-        self,
-        plugins: Mapping[PlatformAgentRef, Sequence[AgentPlugin]],
-        secrets: Mapping[tuple[str, str], Secret],
-        kube_version: str | None,
-        images: ResolvedImages,
-        *,
-        init_containers: bool,
-    ) -> None:
-        self._init_containers = init_containers
-        self.diagnostics: list[Diagnostic] = []
-        self._plugins = plugins
-        self._secrets = secrets
-        self._kube_version = kube_version
-        self._images = images
 
-    def compile(self, agent: PlatformAgent) -> AgentOutcome:
-        """Compile and check one PlatformAgent. This fails only if plugin images cannot be resolved."""
-        plugins = self._plugins[_agent_ref(agent)]
-        required = required_images(agent, plugins)
-        selected = [plugin for plugin in select_plugins(agent, plugins) if plugin.image in required]
-        errors = [
-            *_report_registry_errors(selected, self._images.selected),
-            *self._check_lost_pins(agent, selected),
-        ]
-        if errors:
-            return AgentOutcome(_agent_ref(agent), None, tuple(errors))
-        images = _omit_registry_errors({name: self._images.selected[name] for name in required})
-        compiled = compile_agent(
-            agent, plugins, self._kube_version, images, init_containers=self._init_containers
-        )
-        self.diagnostics += check_agent(compiled, images)
-        overlays = {
-            "": operator_overlay(agent, DEFAULT_PROFILE),
-            PLATFORM_PROFILE: operator_overlay(agent, PLATFORM_PROFILE),
-        }
-        self.diagnostics += check_configs(compiled.configured, operator_config(agent), overlays)
-        self.diagnostics += check_images(
-            compiled, self._images.locked, self._images.current, operator_defaults(agent)
-        )
-        self.diagnostics += _report_unverified(compiled.rendered, self._images.unverified)
-        self.diagnostics += check_secret_keys(compiled, self._secrets)
-        return AgentOutcome(_agent_ref(agent), compiled)
-
-    def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-        """Report an error if the agent's lock is unreadable and no other lock pins a plugin's image tag.
-
-        The unreadable lock may have pinned the tag, and a new lookup could silently select another image.
-        """
-        lock_error = self._images.lock_errors.get(_agent_ref(agent))
-        tags = [plugin.image for plugin in selected if "@" not in plugin.image]
-        if lock_error is not None and any(tag not in self._images.locked for tag in tags):
-            yield lock_error
+def _check_plugins(
+    compiled: CompiledAgent, images: ResolvedImages, secrets: Mapping[tuple[str, str], Secret]
+) -> Iterator[Diagnostic]:
+    """Report problems in the configs, images and Secrets of plugins. The output is written anyway."""
+    agent = compiled.agent
+    overlays = {
+        "": operator_overlay(agent, DEFAULT_PROFILE),
+        PLATFORM_PROFILE: operator_overlay(agent, PLATFORM_PROFILE),
+    }
+    yield from check_configs(compiled.configured, operator_config(agent), overlays)
+    yield from check_images(compiled, images.locked, images.current, operator_defaults(agent))
+    yield from _report_unverified(compiled.rendered, images.unverified)
+    yield from check_secret_keys(compiled, secrets)
 
 
 def _report_unverified(
@@ -204,15 +187,6 @@ def _omit_registry_errors(outcomes: Mapping[str, ImageOutcome]) -> dict[str, Plu
 
 def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
     return PlatformAgentRef(agent.namespace, agent.name)
-
-
-def _report_registry_errors(
-    plugins: Sequence[AgentPlugin], images: Mapping[str, ImageOutcome]
-) -> Iterator[Diagnostic]:
-    for plugin in plugins:
-        outcome = images.get(plugin.image)
-        if isinstance(outcome, ArtifactError):
-            yield _image_diagnostic(plugin, outcome, outcome.message, Severity.ERROR)
 
 
 def _find_blocked(

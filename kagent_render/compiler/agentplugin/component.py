@@ -11,12 +11,11 @@ from kagent_render.compiler.agentplugin.configmap import CONFIG_HASH_ANNOTATION
 from kagent_render.compiler.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
 from kagent_render.compiler.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
 from kagent_render.compiler.lock.inputs import SpecDigests
-from kagent_render.compiler.lock.io import API_VERSION
 from kagent_render.compiler.output.plan import HEADER
 from kagent_render.compiler.targets.base import flux_annotations
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import PluginEnvVar
-from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
+from kagent_render.manifests.paths import CONFIG_API_VERSION, KUSTOMIZATION, LOCK
 
 CONFIG_MAP_FILE: Final = "configmap.yaml"
 GATEWAY_FILE: Final = "gateway.yaml"
@@ -217,7 +216,7 @@ def status_report(compiled: CompiledAgent, upstream: str) -> dict[str, Any]:
     """Build the contents of `status.yaml`, with one entry per plugin, sorted by name."""
     statuses = sorted(compiled.statuses, key=lambda status: status.plugin.name)
     return {
-        "apiVersion": API_VERSION,
+        "apiVersion": CONFIG_API_VERSION,
         "kind": STATUS_REPORT_KIND,
         "metadata": {"namespace": compiled.agent.namespace, "name": compiled.agent.name},
         "upstream": upstream,

@@ -19,6 +19,7 @@ from kagent_render.common.diagnostics.model import (
     format_field,
 )
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import join_words
 from kagent_render.common.formats.yaml_reader import (
     LazyLocator,
     SourceText,
@@ -54,7 +55,6 @@ _MERGE_KEY: Final = "<<"
 _SPECIAL_SCALARS: Final = ("=", _MERGE_KEY)
 """Strings with a special meaning in YAML 1.1. Go's yaml.v2 leaves them unquoted, and PyYAML rejects them."""
 
-_WARNING: Final = Severity.WARNING
 _MAX_LOSSES_SHOWN: Final = 3
 
 
@@ -391,16 +391,15 @@ def _report_erased(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> 
     more = len(replacements) - len(losses)
     message = "; ".join(losses) + (f"; and {more:,} more" if more else "")
     hint = "use the same type as the existing value, or remove the key"
-    return _config_diagnostic(
-        plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, _first_position(plugin, replacements), _WARNING
+    return _config_warning(
+        plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, [replacement.path for replacement in replacements]
     )
 
 
 def _report_nulls(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
     message = f"setting {format_paths(paths)} to null erases the agent's existing settings under the same key"
     hint = "set a value, or remove the key"
-    position = config_position(plugin, *paths)
-    return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, position, _WARNING)
+    return _config_warning(plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, paths)
 
 
 def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> Diagnostic:
@@ -411,8 +410,8 @@ def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) 
         f" `{plugin.name}` wins because its name sorts last"
     )
     hint = "set each key in only one plugin"
-    return _config_diagnostic(
-        plugin, Reason.PLUGIN_CONFLICT, message, hint, _first_position(plugin, replacements), _WARNING
+    return _config_warning(
+        plugin, Reason.PLUGIN_CONFLICT, message, hint, [replacement.path for replacement in replacements]
     )
 
 
@@ -422,8 +421,7 @@ def _report_unmergeable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diag
         " a list under the same key, the merge fails and no plugin in that profile is enabled"
     )
     hint = "use only strings, numbers or booleans as list items"
-    position = config_position(plugin, *paths)
-    return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, position, _WARNING)
+    return _config_warning(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, paths)
 
 
 def _report_unreadable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
@@ -432,8 +430,7 @@ def _report_unreadable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagn
         " so the pod cannot parse the generated config file and ignores all of it"
     )
     hint = "use a string other than `=` or `<<`"
-    position = config_position(plugin, *paths)
-    return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, position, _WARNING)
+    return _config_warning(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, paths)
 
 
 def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
@@ -441,19 +438,22 @@ def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnos
         f"this setting has no effect, because the operator overrides {format_paths(paths)} in every profile"
     )
     hint = f"remove {format_paths(paths)}"
-    position = config_position(plugin, *paths)
-    return _config_diagnostic(plugin, Reason.PLUGIN_NOT_SERVED, message, hint, position, _WARNING)
+    return _config_warning(plugin, Reason.PLUGIN_NOT_SERVED, message, hint, paths)
 
 
 def _describe_loss(replacement: Replacement) -> str:
     value, path = replacement.earlier.value, format_paths([replacement.path])
     kind, lost = ("mapping", format_names(list(value))) if isinstance(value, dict) else ("list", "the items")
     writers = [f"plugin `{writer}`" if writer else "the operator" for writer in replacement.writers]
-    return f"{path} is not a {kind}, so it erases {lost} set by {_join_with_and(writers)}"
+    return f"{path} is not a {kind}, so it erases {lost} set by {join_words(writers, 'and')}"
 
 
-def _first_position(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> SourcePosition:
-    return config_position(plugin, *(replacement.path for replacement in replacements))
+def _config_warning(
+    plugin: AgentPlugin, reason: Reason, message: str, hint: str, paths: Sequence[FieldPath]
+) -> Diagnostic:
+    return _config_diagnostic(
+        plugin, reason, message, hint, config_position(plugin, *paths), Severity.WARNING
+    )
 
 
 def _config_diagnostic(
@@ -479,20 +479,12 @@ def format_names(names: Sequence[str]) -> str:
     shown = [f"`{_truncate_name(name)}`" for name in names[:_MAX_NAMES_SHOWN]]
     if len(names) > _MAX_NAMES_SHOWN:
         return f"{', '.join(shown)} and {len(names) - _MAX_NAMES_SHOWN:,} more"
-    return _join_with_and(shown)
+    return join_words(shown, "and")
 
 
 def format_paths(paths: Sequence[FieldPath]) -> str:
     """Format config key paths for a message."""
-    return format_names(
-        [format_field(path) for path in paths[: _MAX_NAMES_SHOWN + 1]]
-        + [""] * (len(paths) - _MAX_NAMES_SHOWN - 1)
-    )
-
-
-def _join_with_and(parts: Sequence[str]) -> str:
-    *leading, last = parts
-    return f"{', '.join(leading)} and {last}" if leading else last
+    return format_names([format_field(path) for path in paths])
 
 
 def _truncate_name(name: str) -> str:

@@ -6,7 +6,7 @@ Diagnostics never include a variable's value.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -100,28 +100,9 @@ def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
     )
 
 
-class Named(Protocol):
-    """The interface that `merge_env` needs from an environment variable."""
-
-    @property
-    def name(self) -> str:
-        """The variable's name."""
-        ...
-
-
-Variable = TypeVar("Variable", bound=Named)
-
-
-def merge_env(defaults: Iterable[Variable], custom: Iterable[Variable]) -> tuple[Variable, ...]:
-    """Merge two lists of environment variables in the same way as the kube-agents operator.
-
-    A variable in `custom` replaces the one of the same name in `defaults`, or is appended if there is none. A
-    name that is repeated in `custom` keeps its first position but takes its last value.
-    """
-    overrides = {variable.name: variable for variable in custom}
-    merged = [overrides.get(variable.name, variable) for variable in defaults]
-    known = {variable.name for variable in merged}
-    return (*merged, *(variable for name, variable in overrides.items() if name not in known))
+def _merge_by_name(entries: Iterable[PluginVariable]) -> tuple[PluginVariable, ...]:
+    """Give a repeated name its first position and its last value, as the kube-agents operator does."""
+    return tuple({entry.name: entry for entry in entries}.values())
 
 
 def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]:
@@ -137,8 +118,8 @@ def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, .
     Entries whose name is in `RESERVED_VARIABLES`, such as `PATH`, are dropped. The kube-agents operator sets
     those variables too, and server-side apply rejects an `env` list with duplicate names.
     """
-    return merge_env(
-        (), (entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES)
+    return _merge_by_name(
+        entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES
     )
 
 
@@ -151,7 +132,7 @@ def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> 
         else:
             allowed.append(entry)
     overridable = frozenset(operator_defaults(agent))
-    for entry in merge_env((), allowed):
+    for entry in _merge_by_name(allowed):
         if entry.name in overridable:
             yield _report_override(entry)
     yield from _find_conflicts(allowed)
@@ -160,7 +141,7 @@ def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> 
 def _effective_definitions(plugins: Sequence[AgentPlugin]) -> Iterator[PluginVariable]:
     """Yield each plugin's `spec.env` entries. If a plugin repeats a name, yield only the last entry."""
     for plugin in plugins:
-        yield from merge_env((), plugin_variables([plugin]))
+        yield from _merge_by_name(plugin_variables([plugin]))
 
 
 def _find_conflicts(definitions: Sequence[PluginVariable]) -> Iterator[Diagnostic]:

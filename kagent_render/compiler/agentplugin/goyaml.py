@@ -10,20 +10,23 @@ import functools
 import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from decimal import Decimal
 from typing import Any, Final
 
 import yaml
 from yaml import events
 from yaml.events import Event
 
-from kagent_render.common.formats.yaml_scalars import is_timestamp, resolve_plain, to_json_value
+from kagent_render.common.formats.yaml_scalars import (
+    format_go_float,
+    is_timestamp,
+    resolve_plain,
+    to_json_value,
+)
 
 _END_MARK: Final = "...\n"
 _WIDTH: Final = 80
 _MIN_INT64: Final = -(2**63)
 _MAX_UINT64: Final = 2**64 - 1
-_NO_EXPONENT_RANGE: Final = (1e-4, 1e6)
 _SEXAGESIMAL: Final = re.compile(r"[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?")
 
 _INT64_OFFSET: Final = 2**63
@@ -87,17 +90,7 @@ def _format_scalar(value: float | bool | None) -> str:
     number = to_json_value(float(value))
     if isinstance(number, int) and _MIN_INT64 <= number <= _MAX_UINT64:
         return str(number)
-    return _format_float(float(value))
-
-
-def _format_float(value: float) -> str:
-    """Format a float like Go's `%g`, using the fewest digits that round-trip."""
-    if _NO_EXPONENT_RANGE[0] <= abs(value) < _NO_EXPONENT_RANGE[1]:
-        return repr(value)
-    sign, digits, exponent = Decimal(repr(value)).normalize().as_tuple()
-    first, *rest = map(str, digits)
-    mantissa = f"{'-' if sign else ''}{first}{'.' if rest else ''}{''.join(rest)}"
-    return f"{mantissa}e{int(exponent) + len(rest):+03d}"
+    return format_go_float(float(value))
 
 
 def natural_order(keys: Iterable[str]) -> list[str]:

@@ -32,9 +32,6 @@ UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
 ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
 """A plugin and its parsed `spec.config`."""
 
-BUILT_IN_PROFILES: Final = (PLATFORM_PROFILE,)
-"""The `targetProfile` values that always exist. Other profiles are created per managed cluster."""
-
 
 def overlay_key(profile: str) -> str:
     """Return the ConfigMap key that holds the settings for one profile (named agent configuration)."""

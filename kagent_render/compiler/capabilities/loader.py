@@ -7,19 +7,18 @@ A lock contains the digest of the record that it used, so editing a record makes
 from __future__ import annotations
 
 import dataclasses
-import hashlib
 import re
 from collections.abc import Mapping
 from functools import cache
 from importlib.resources import files
-from typing import Annotated, Any, Literal, TypeVar, get_args
+from typing import Annotated, Any, Literal, TypeVar
 
 from pydantic import Field, ValidationError
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.wording import format_choices, unknown_field_hint
 from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.json import json_digest
+from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.capabilities import (
     CAPABILITY_TYPES,
@@ -38,8 +37,6 @@ from kagent_render.manifests.validation import translate_errors
 RECORD_API_VERSION = "render.kagent.dev/v1alpha1"
 RECORD_KIND = "CapabilityRecord"
 
-_Adapter = Literal["byo", "claude", "codex", "python"]
-ADAPTERS: tuple[str, ...] = get_args(_Adapter)
 
 _Digest = Annotated[
     str,
@@ -101,7 +98,7 @@ class _CommonSpec(StrictModel):
 
 class _Spec(_CommonSpec):
     version: _Version
-    adapter: _Adapter
+    adapter: Literal["byo", "claude", "codex", "python"]
     runtime: _Runtime
     default: bool = False
     capabilities: dict[str, _Entry]
@@ -171,7 +168,7 @@ def read_custom_record(
         images=frozenset(spec.images or ()),
         default=False,
         capabilities={**base.capabilities, **overrides},
-        digest=f"sha256:{hashlib.sha256(f'{digest} {base.digest}'.encode()).hexdigest()}",
+        digest=text_digest(f"{digest} {base.digest}"),
     )
 
 

@@ -78,7 +78,7 @@ class CompiledPair:
                 [used.ref.api_version, used.ref.kind, used.ref.name, used.key, used.digest, used.external]
                 for used in resolved.inputs
             ],
-            [[dict(pin.identity), pin.tree_digest, pin.manifest] for pin in resolved.artifacts],
+            [[identity, pin.tree_digest, pin.manifest] for identity, pin in resolved.artifacts],
             [[skill.name, skill.digest] for skill in resolved.skills],
             [server.pin and server.pin.lines for server in resolved.servers.values()],
         ]
@@ -112,10 +112,9 @@ class SpecDigests:
 
     def field_digests(self, resource: ManifestObject) -> dict[str, str]:
         """Return the short digest of each top-level spec field, cached per object."""
-        cached = self._fields.get(resource.ref)
-        if cached is None:
-            cached = self._fields[resource.ref] = field_digests(resource.spec)
-        return cached
+        if resource.ref not in self._fields:
+            self._fields[resource.ref] = field_digests(resource.spec)
+        return self._fields[resource.ref]
 
 
 @value_class

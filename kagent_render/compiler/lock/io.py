@@ -49,9 +49,9 @@ from kagent_render.compiler.lock.model import (
 )
 from kagent_render.compiler.targets.base import delivery_annotations, manifest_path
 from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS
-from kagent_render.manifests.paths import NAME_PATTERN, object_name
+from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.paths import CONFIG_API_VERSION, NAME_PATTERN, object_name
 
-API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "PreparedRevision"
 _REVISION_FIELDS: Final = (
     *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
@@ -201,7 +201,7 @@ def build_document(
     """Build a complete lock document by adding header fields, such as `kind`, to a serialized spec."""
     schema = {"version": lock.schema.version, "revision": lock.schema.revision}
     return {
-        "apiVersion": API_VERSION,
+        "apiVersion": CONFIG_API_VERSION,
         "kind": kind,
         "metadata": {"namespace": namespace, "name": name},
         "spec": {"schema": schema, "revision": lock.revision, **spec},
@@ -265,20 +265,21 @@ def _read_document(
 ) -> AnyLock | LockProblem[AnyLock]:
     value = document.value
     # Check the version first, because a newer lock may have a completely different structure.
-    if newer := _newer_version(value, codec.schema.version):
-        field = ("spec", "schema", "version")
+    field = ("spec", "schema", "version")
+    version = get_field(value, *field)
+    if isinstance(version, int) and version > codec.schema.version:
         return _make_problem(
             LockProblemKind.NEWER_SCHEMA,
             path,
-            f"the lock has schema version {newer}, which needs a newer kagent-render; this release supports"
-            f" version {codec.schema.version}",
+            f"the lock has schema version {version}, which needs a newer kagent-render; this release"
+            f" supports version {codec.schema.version}",
             "update kagent-render",
             line=document.locator.locate(field)[0],
             field=field,
         )
     type_meta = _TypeMeta.decode(value, ())
-    if type_meta.api_version != API_VERSION:
-        raise LockSchemaError(("apiVersion",), f"must be `{API_VERSION}`")
+    if type_meta.api_version != CONFIG_API_VERSION:
+        raise LockSchemaError(("apiVersion",), f"must be `{CONFIG_API_VERSION}`")
     if type_meta.kind != codec.kind:
         raise LockSchemaError(("kind",), f"must be `{codec.kind}`")
     lock = codec.decode(LockHeader.decode(value, ()), value["spec"])
@@ -286,18 +287,10 @@ def _read_document(
     return lock if problem is None else dataclasses.replace(problem, lock=lock)
 
 
-def _newer_version(value: Any, supported: int) -> int | None:
-    try:
-        version = value["spec"]["schema"]["version"]
-    except (TypeError, KeyError):
-        return None
-    return version if isinstance(version, int) and version > supported else None
-
-
 def _check_content(
     lock: AnyLock, value: Any, text: bytes, path: str, codec: LockCodec[AnyLock]
 ) -> LockProblem[Any] | None:
-    ref = ObjectRef(API_VERSION, codec.kind, value["metadata"]["namespace"], value["metadata"]["name"])
+    ref = ObjectRef(CONFIG_API_VERSION, codec.kind, value["metadata"]["namespace"], value["metadata"]["name"])
     try:
         revision = codec.digest(value)
         # Decoding drops the fields of a newer schema revision, so use the raw document in that case.

@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.credentials import CredentialBinding, credential_scope, egress_rules
@@ -32,7 +33,7 @@ from kagent_render.compiler.lock.model import (
     LockedTemplate,
 )
 from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.resolve import ResolvedTemplate
+from kagent_render.compiler.resolve import ResolvedTemplate, UsedInput
 from kagent_render.compiler.targets.base import Manifest, Setting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
@@ -41,11 +42,10 @@ from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.manifests.toolpins import ToolPin, digest_definitions
 
-CONFIG_API_VERSION = "render.kagent.dev/v1alpha1"
-CONFIG_KIND = "RenderConfig"
-CONFIG_NAME = "kagent-render"
+_CONFIG_REF = ObjectRef(CONFIG_API_VERSION, CONFIG_KIND, None, "kagent-render")
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
@@ -126,26 +126,24 @@ def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> Lo
 
 def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
     """List the objects and keys that an agent depends on, each with the agents or sub-agents that use it."""
-    used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
+    used: defaultdict[UsedInput, list[str]] = defaultdict(list)
     for node in compiled.nodes:
         for entry in compiled.resolved[node.template.key].inputs:
-            ref = entry.ref
-            used[ref.api_version, ref.kind, ref.name or "", entry.key, entry.digest].append(node.path)
+            used[entry].append(node.path)
     for boundary, _ in compiled.boundaries:
         for field, value in used_settings(boundary.bundle, policy):
-            used[CONFIG_API_VERSION, CONFIG_KIND, CONFIG_NAME, field, _setting_digest(value)].append(
-                boundary.bundle.path
-            )
-    external = set()
-    for resolved in compiled.resolved.values():
-        for entry in resolved.inputs:
-            if entry.external:
-                external.add((entry.ref.kind, entry.ref.name))
+            used[UsedInput(_CONFIG_REF, field, _setting_digest(value))].append(boundary.bundle.path)
     return tuple(
         LockedInput(
-            api_version, kind, name, content, tuple(paths), key=key, external=(kind, name) in external
+            entry.ref.api_version,
+            entry.ref.kind,
+            entry.ref.name or "",
+            entry.digest,
+            tuple(paths),
+            key=entry.key,
+            external=entry.external,
         )
-        for (api_version, kind, name, key, content), paths in used.items()
+        for entry, paths in used.items()
     )
 
 
@@ -207,15 +205,13 @@ def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
     """List an agent's artifacts. Sub-agents that use the same skills from one source share an entry."""
     artifacts: dict[tuple[str, str], LockedArtifact] = {}
     for node in compiled.nodes:
-        for pin in compiled.resolved[node.template.key].artifacts:
-            key = json_digest(pin.identity), pin.tree_digest
-            skills = tuple(LockedSkill(skill.name, node.path, skill.digest) for skill in pin.skills)
+        for identity, pin in compiled.resolved[node.template.key].artifacts:
+            key = json_digest(identity), pin.tree_digest
+            skills = tuple(LockedSkill(name, node.path, digest) for name, digest in pin.skills.items())
             existing = artifacts.get(key)
             manifest = LockedPluginManifest(*pin.manifest) if pin.manifest else None
             before = existing.skills if existing else ()
-            artifacts[key] = LockedArtifact(
-                pin.identity, pin.tree_digest, (*before, *skills), manifest=manifest
-            )
+            artifacts[key] = LockedArtifact(identity, pin.tree_digest, (*before, *skills), manifest=manifest)
     return tuple(artifacts.values())
 
 

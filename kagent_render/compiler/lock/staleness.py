@@ -18,8 +18,7 @@ from kagent_render.compiler.lock.model import (
     external_flags,
 )
 from kagent_render.manifests.hub import KAGENT_V1
-
-_SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
+from kagent_render.manifests.objects import SECRET_KINDS
 
 
 @value_class
@@ -183,7 +182,7 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
         elif entry.kind == "ConfigMap" and entry.key:
             message = f"the key `{entry.key}` of ConfigMap `{entry.name}` was edited"
             yield StaleCause(message, entry.kind, entry.name, ("data", entry.key))
-        elif entry.kind in _SECRET_KINDS:
+        elif entry.kind in SECRET_KINDS:
             yield StaleCause(f"the keys of {entry.kind} `{entry.name}` changed", entry.kind, entry.name)
         else:
             if previous.api_version != entry.api_version and previous.digest and entry.digest:
@@ -208,7 +207,7 @@ def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]
     referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}
     for entry in lock.inputs:
         if (
-            entry.kind in _SECRET_KINDS
+            entry.kind in SECRET_KINDS
             and entry.name in referenced
             and (entry.kind, entry.name) not in in_other
         ):

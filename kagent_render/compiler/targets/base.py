@@ -16,7 +16,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import canonical_json
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.env import EnvVar
 from kagent_render.manifests.hub import Harness, ManifestObject
 from kagent_render.manifests.syntax import is_dns_subdomain
 
@@ -28,8 +28,6 @@ MAX_ENV = 32
 _ENV_NAME = re.compile("[ -<>-~]+")
 _FORBIDDEN_CHARACTER = re.compile("[\0\x7f-\x84\x86-\x9f\ufffe\uffff]")
 _SECRET_KEY = re.compile("[-._a-zA-Z0-9]+")
-_SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
-"""Fields that may contain credentials and must not appear in source excerpts."""
 
 NO_SUBSTITUTION: Final = "kustomize.toolkit.fluxcd.io/substitute"
 """The annotation that stops Flux from expanding `${...}` in an object."""
@@ -292,17 +290,16 @@ def _point_at_value(variable: EnvVar) -> EnvVar:
     origin = variable.origin
     if origin is None or origin.field[:2] != ("spec", "env"):
         return variable
-    field = (*origin.field[:-1], "value" if isinstance(variable.value, str) else "credentialRef")
-    return dataclasses.replace(variable, origin=Provenance(origin.document, field))
+    field = "value" if isinstance(variable.value, str) else "credentialRef"
+    return dataclasses.replace(variable, origin=origin.sibling(field))
 
 
 def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Diagnostic:
     assert variable.origin is not None
-    document, field = variable.origin.document, variable.origin.field
     if reason in (Reason.ENV_LIMIT_EXCEEDED, Reason.ENV_VALUE_TOO_LONG):
         hint += f", or {variable.origin.isolation_hint}"
-    return document.diagnostic(
-        reason, field, message, hint=hint, sensitive=not _SENSITIVE_FIELDS.isdisjoint(field)
+    return variable.origin.diagnostic(
+        reason, message, hint=hint, sensitive=variable.origin.may_hold_credential
     )
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.adapters.base import Adapter, AdapterOutput, all_tools
+from kagent_render.compiler.adapters.base import Adapter, AdapterOutput
 from kagent_render.compiler.assemble import (
     RESERVED_NAMES,
     check_collisions,
@@ -17,7 +17,7 @@ from kagent_render.compiler.assemble import (
     harness_variables,
     order_environment,
 )
-from kagent_render.compiler.bundle import Bundle, McpTool, ResolvedSkill
+from kagent_render.compiler.bundle import Bundle, ResolvedSkill
 from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.credentials import CredentialBinding, bind_credentials, check_without_gateway
 from kagent_render.compiler.egress import check_certificates, check_egress, check_full_names
@@ -48,11 +48,6 @@ class CompiledBoundary:
     env: tuple[EnvVar, ...]
     bindings: tuple[CredentialBinding, ...] = ()
 
-    @property
-    def credentials(self) -> tuple[EnvVar, ...]:
-        """The container's environment variables whose values come from Secrets."""
-        return tuple(variable for variable in self.env if not isinstance(variable.value, str))
-
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
     """Return the Harness's command. It defaults to kagent-runtime's command, or to () for other images."""
@@ -69,7 +64,7 @@ def compile_boundary(
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Build a sandbox's environment and check its capabilities, variables and credentials."""
     adapter, target = get_adapter(bundle.harness.variant, stock=bundle.stock), get_target(policy.target)
-    output = adapter.adapt(bundle, policy, record)
+    output = adapter.adapt(bundle, policy)
     harness_env = harness_variables(bundle.harness)
     if bundle.stock:
         # The controller adds its own variables, and lets models with different keys share a variable.
@@ -90,7 +85,7 @@ def compile_boundary(
     )
     diagnostics = [
         *output.diagnostics,
-        *check_placeholders(bundle.agent, output),
+        *check_placeholders(bundle, output),
         *_drop_already_reported(output.diagnostics, check_requirements(bundle.requirements, record, adapter)),
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED, generated),
         *check_collisions(exclusive, frozenset(variable.name for variable in harness_env)),
@@ -105,12 +100,10 @@ def compile_boundary(
 
 
 def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
-    members = bundle.agent.members()
-    servers = (tool.server.server for member in members for tool in member.tools if isinstance(tool, McpTool))
     for resource in (
-        *(member.template for member in members),
+        *(member.template for member in bundle.agent.members()),
         *(provider.model for provider in bundle.providers),
-        *servers,
+        *(tool.server.server for tool in bundle.mcp_tools),
     ):
         yield from kagent_v1.check_api_version(resource)
 
@@ -151,7 +144,7 @@ def _bind_and_check_egress(
 
 
 def _drop_already_reported(
-    diagnostics: Iterable[Diagnostic], candidates: Iterable[Diagnostic]
+    diagnostics: Sequence[Diagnostic], candidates: Iterable[Diagnostic]
 ) -> Iterator[Diagnostic]:
     """Yield the diagnostics in `candidates` whose field has no entry in `diagnostics` yet.
 
@@ -175,9 +168,8 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
                 continue
             which = "a different skill named" if skill.digest != other.digest else "the skill"
             source = " from another source" if skill.source != other.source else ""
-            yield skill.provenance.document.diagnostic(
+            yield skill.provenance.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,
-                skill.provenance.field,
                 f"{owner.title} shares this agent's sandbox, but has {which} `{skill.name}`{source}",
                 hint=f"use the same source in both AgentTemplates, or {skill.provenance.isolation_hint}",
             )
@@ -187,9 +179,8 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
     """Add a note for each sub-agent that has an output schema, because only the top agent's is applied."""
     for member in bundle.agent.members():
         if member.path and member.template.output_schema is not None:
-            yield member.provenance.document.diagnostic(
+            yield member.provenance.diagnostic(
                 Reason.FIELD_IGNORED,
-                member.provenance.field,
                 f"the output schema of {member.template.title} is ignored, because it is a sub-agent here",
                 hint="describe the expected answer in the sub-agent's prompt",
                 severity=Severity.INFO,
@@ -198,8 +189,8 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
 
 def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report tools that need approval in a Dedicated agent, which has no user to ask, only a parent agent."""
-    for tool in all_tools(bundle.agent) if bundle.path else ():
-        if isinstance(tool, McpTool) and tool.require_approval:
+    for tool in bundle.mcp_tools if bundle.path else ():
+        if tool.require_approval:
             yield tool.provenance.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 (*tool.provenance.field, "requireApproval"),

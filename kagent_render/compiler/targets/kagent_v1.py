@@ -62,9 +62,8 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     yield from check_env_limits(_LIMITS, (*own, *added), ())
     size = sum(document.size for document in documents)
     if size > _MAX_CONFIG_BYTES and (origin := documents[0].origin):
-        yield origin.document.diagnostic(
+        yield origin.diagnostic(
             Reason.REVISION_TOO_LARGE,
-            origin.field,
             f"the agent's configuration takes about {size:,} bytes, but kagent allows {_MAX_CONFIG_BYTES:,}",
             hint="shorten this value, or move part of the prompt into a skill",
             sensitive=True,

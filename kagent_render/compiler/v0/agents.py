@@ -32,7 +32,7 @@ FindService = Callable[[str, str], Document | None]
 """A function that looks up a Kubernetes Service by name and namespace."""
 
 
-def compile_agents(
+def compile_v0_agents(
     documents: Sequence[Document],
     pins: ToolPins = NO_PINS,
     find_service: FindService = lambda *_: None,

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.v0.model import Member, Use
-from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.objects import admits_other_namespaces, get_list
 from kagent_render.manifests.v0 import DECLARATIVE, DEFAULT_MODEL, OLD_VERSION
 
 _Problems = Iterator[tuple[FieldPath, str, str]]
@@ -57,7 +57,7 @@ def _check_use(use: Use) -> _Problems:
     for target in use.definitions[:1]:
         if "systemMessageFrom" in use.field and not use.data(target):
             yield use.field, f"{use.kind} `{use.name}` lacks the prompt's key", "correct `key`, or add it"
-        is_shared = get_field(target.value, "spec", "allowedNamespaces", "from") in ("All", "Selector")
+        is_shared = admits_other_namespaces(target.value.get("spec"))
         if use.tool and target.ref.namespace != use.referrer.ref.namespace and not is_shared:
             message = f"{use.kind} `{use.name}` does not admit the namespace `{use.referrer.ref.namespace}`"
             yield (

@@ -9,9 +9,8 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import islice
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
@@ -19,14 +18,13 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.json import InvalidJsonError, read_json
-from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.packages.package import Package, PinnedSelection, tree_digest
 from kagent_render.manifests.packages.skill import (
     LFS_POINTER_HINT,
     SKILL_FILE,
     ContentFinding,
-    SkillContent,
+    ContentResult,
     is_lfs_pointer,
-    skill_content,
     validate_skill,
     validate_skill_file,
 )
@@ -66,37 +64,18 @@ class _ManifestSchema(BaseModel):
     author: dict[Literal["name", "email", "url"], str] = {}
 
 
-@dataclass(frozen=True, slots=True)
-class PluginManifest:
+class PluginManifest(NamedTuple):
     """The fields of `plugin.json` that a lock records."""
 
     name: str
     version: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class PluginContent:
-    """A plugin's manifest and selected skills. `package` and `tree_digest` cover only those files."""
-
-    manifest: PluginManifest
-    skills: tuple[SkillContent, ...]
-    package: Package
-    tree_digest: str
-
-
-@dataclass(frozen=True, slots=True)
-class PluginResult:
-    """A loaded plugin and the problems found in it. `content` is None if any problem is an error."""
-
-    content: PluginContent | None
-    findings: tuple[ContentFinding, ...]
-
-
-def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
+def read_plugin(package: Package, selected: Sequence[str]) -> ContentResult:
     """Validate the plugin at the root of `package` and load the `selected` skills in order."""
     manifest, findings = _load_manifest(package)
     if manifest is None:
-        return PluginResult(None, findings)
+        return ContentResult(None, findings)
     findings += (
         *_report_ignored_components(package),
         *_check_skills_directory(package),
@@ -104,8 +83,10 @@ def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
         *_check_unselected_skills(package, selected),
     )
     if any(finding.is_error for finding in findings):
-        return PluginResult(None, findings)
-    return PluginResult(_build_content(package, manifest, selected), findings)
+        return ContentResult(None, findings)
+    skills = {name: tree_digest(package.directory(skill_directory(name))) for name in selected}
+    digest = tree_digest(select_plugin_files(package, selected))
+    return ContentResult(PinnedSelection(digest, skills, manifest, package.location), findings)
 
 
 def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
@@ -122,12 +103,6 @@ def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[Conte
     return None, (
         _invalid_finding(problem, "set `source.path` to the directory that contains `plugin.json`"),
     )
-
-
-def _build_content(package: Package, manifest: PluginManifest, selected: Sequence[str]) -> PluginContent:
-    chosen = select_plugin_files(package, selected)
-    skills = tuple(skill_content(package.directory(skill_directory(name)), name) for name in selected)
-    return PluginContent(manifest, skills, chosen, tree_digest(chosen))
 
 
 def skill_directory(name: str) -> str:

@@ -6,16 +6,17 @@ flow style, anchors, tags and duplicate keys are not allowed.
 
 from __future__ import annotations
 
+import itertools
 import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
-from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.packages.package import Package, PinnedSelection, tree_digest
 
 SKILL_FILE: Final = "SKILL.md"
 _KNOWN_FIELDS: Final = frozenset(
@@ -61,27 +62,17 @@ class ContentFinding:
         return self.severity is Severity.ERROR
 
 
-@dataclass(frozen=True, slots=True)
-class SkillContent:
-    """A valid skill's files, relative to its directory, and one digest that covers them all."""
+class ContentResult(NamedTuple):
+    """The digests of a skill or plugin, and its problems. `content` is None if any problem is an error."""
 
-    name: str
-    package: Package
-    digest: str
-
-
-@dataclass(frozen=True, slots=True)
-class SkillResult:
-    """A loaded skill and the problems found in it. `content` is None if any problem is an error."""
-
-    content: SkillContent | None
+    content: PinnedSelection | None
     findings: tuple[ContentFinding, ...]
 
 
-def read_skill(package: Package, name: str) -> SkillResult:
+def read_skill(package: Package, name: str) -> ContentResult:
     """Validate and load the skill at the root of `package`. Its SKILL.md must declare the name `name`."""
     if SKILL_FILE not in package.files:
-        return SkillResult(
+        return ContentResult(
             None,
             (
                 ContentFinding(
@@ -95,12 +86,9 @@ def read_skill(package: Package, name: str) -> SkillResult:
         ContentFinding(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
         for problem, hint in validate_skill(package, name)
     )
-    return SkillResult(None if findings else skill_content(package, name), findings)
-
-
-def skill_content(package: Package, name: str) -> SkillContent:
-    """Return a validated skill's files together with their digest."""
-    return SkillContent(name, package, tree_digest(package))
+    digest = tree_digest(package)
+    content = PinnedSelection(digest, {name: digest}, location=package.location)
+    return ContentResult(None if findings else content, findings)
 
 
 def validate_skill(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
@@ -290,7 +278,4 @@ def _read_mapping(events: Iterator[Any], depth: int) -> dict[str, object]:
 
 
 def _events_until(events: Iterator[Any], end: type) -> Iterator[Any]:
-    for event in events:
-        if isinstance(event, end):
-            return
-        yield event
+    return itertools.takewhile(lambda event: not isinstance(event, end), events)

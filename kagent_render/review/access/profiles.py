@@ -16,7 +16,7 @@ from kagent_render.compiler.bundle import McpTool
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.targets.boundary import CompiledBoundary
-from kagent_render.compiler.v0.agents import compile_agents
+from kagent_render.compiler.v0.agents import compile_v0_agents
 from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import is_stand_in
@@ -142,7 +142,7 @@ class Deployment:
     @cached_property
     def v0_agents(self) -> list[V0Agent]:
         """All kagent 0.x agents. A project's agents can call those of a chart or of another project."""
-        return compile_agents(self._objects)
+        return compile_v0_agents(self._objects)
 
 
 class Profiler:

@@ -4,41 +4,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compiler.agentplugin.environment import RESERVED_VARIABLES, merge_env, operator_defaults
-from kagent_render.manifests.hub import GoogleChat, PlatformAgent, PluginEnvVar, Slack
+from kagent_render.compiler.agentplugin.environment import RESERVED_VARIABLES, operator_defaults
+from kagent_render.manifests.hub import GoogleChat, PlatformAgent, Slack
 from tests.compiler.agentplugin.agents import agent, compile_plugins, plugin, variables
-
-SECRET = PluginEnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
-
-
-@pytest.mark.parametrize(
-    ("defaults", "custom", "merged"),
-    [
-        pytest.param(variables(A="1"), (), variables(A="1"), id="no custom"),
-        pytest.param((), variables(B="2"), variables(B="2"), id="no defaults"),
-        pytest.param(variables(A="1"), variables(B="2"), variables(A="1", B="2"), id="no overlap"),
-        pytest.param(
-            variables(A="1", B="2"), variables(B="3"), variables(A="1", B="3"), id="custom overrides"
-        ),
-        pytest.param(
-            variables(A="1", B="2"),
-            variables(C="3", A="4"),
-            variables(A="4", B="2", C="3"),
-            id="overridden in place, new ones after",
-        ),
-        pytest.param(
-            variables(A="1"),
-            (*variables(B="1", C="2"), *variables(B="3")),
-            variables(A="1", B="3", C="2"),
-            id="duplicate keeps first position and last value",
-        ),
-        pytest.param(variables(A="1", B="2"), (SECRET,), (SECRET, *variables(B="2")), id="wholly replaced"),
-    ],
-)
-def test_merge_env(
-    defaults: tuple[PluginEnvVar, ...], custom: tuple[PluginEnvVar, ...], merged: tuple[PluginEnvVar, ...]
-) -> None:
-    assert merge_env(defaults, custom) == merged
 
 
 def _env(*plugins: Any, **values: Any) -> list[tuple[str, str, int, str | None]]:

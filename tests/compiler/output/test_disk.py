@@ -104,7 +104,7 @@ def test_write_plan_to_disk(tmp_path: Path, output: DiskOutput) -> None:
     assert files(tmp_path / "rendered") == BEFORE.files
     write_plan(AFTER, output)
     assert files(tmp_path / "rendered") == AFTER.files
-    assert write_plan(AFTER, output).paths == ()
+    assert write_plan(AFTER, output).stale == ()
 
 
 @pytest.mark.parametrize("step", ["create", "replace"])

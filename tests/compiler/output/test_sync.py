@@ -229,23 +229,23 @@ def test_write_makes_directory_match_plan() -> None:
     output = MemoryOutput()
     written = write_plan(BEFORE, output)
     assert output.files == BEFORE.files
-    assert written.created == tuple(BEFORE.files)
+    assert written.missing == tuple(BEFORE.files)
     written = write_plan(AFTER, output)
     assert output.files == AFTER.files
-    assert set(written.removed) == BEFORE.files.keys() - AFTER.files.keys()
+    assert set(written.orphaned) == BEFORE.files.keys() - AFTER.files.keys()
     assert "kustomization.yaml" in written.changed
 
 
 def test_write_is_idempotent() -> None:
     output = MemoryOutput(BEFORE.files)
-    assert write_plan(BEFORE, output).paths == ()
+    assert write_plan(BEFORE, output).stale == ()
     assert output.changes == 0
 
 
 def test_only_files_that_differ_are_written() -> None:
     output = Journal(BEFORE.files)
     written = write_plan(AFTER, output)
-    assert sorted(output.written) == sorted((*written.created, *written.changed))
+    assert sorted(output.written) == sorted((*written.missing, *written.changed))
     assert "c/py/one/revision.lock.yaml" in output.written
     assert not any(BEFORE.files.get(path) == AFTER.files[path] for path in output.written)
 

@@ -15,10 +15,11 @@ from kagent_render.manifests.packages.package import Package, PackageFile, tree_
 from kagent_render.manifests.packages.plugin import (
     SCHEMA,
     PluginManifest,
-    PluginResult,
     read_manifest,
     read_plugin,
+    select_plugin_files,
 )
+from kagent_render.manifests.packages.skill import ContentResult
 from tests.artifacts.archive.archives import tar_entry, tar_of
 
 MINIMAL = {"$schema": SCHEMA, "name": "practices"}
@@ -41,7 +42,7 @@ def with_fields(**members: Any) -> dict[str, Any]:
     return {key: value for key, value in named.items() if value is not ABSENT}
 
 
-def summarize(result: PluginResult) -> list[tuple[Reason, Severity, int | None]]:
+def summarize(result: ContentResult) -> list[tuple[Reason, Severity, int | None]]:
     return [(finding.reason, finding.severity, finding.skill_index) for finding in result.findings]
 
 
@@ -218,7 +219,7 @@ def test_ignored_files_are_not_selected() -> None:
         plugin(skills__a___MD=skill("a"), skills__b___MD=skill("b"), **files), ["a"]
     ).content
     assert content
-    assert list(content.package.files) == ["plugin.json", "skills/a/SKILL.md"]
+    assert content.tree_digest == tree_digest(plugin(skills__a___MD=skill("a")))
 
 
 def test_computes_selection_and_skill_digests() -> None:
@@ -226,9 +227,9 @@ def test_computes_selection_and_skill_digests() -> None:
     content = read_plugin(package, ["b", "a"]).content
     assert content
     assert content.tree_digest == tree_digest(package)
-    assert [one.name for one in content.skills] == ["b", "a"]
+    assert list(content.skills) == ["b", "a"]
     only_a = Package({"SKILL.md": PackageFile(skill("a")), "x": PackageFile(b"1")})
-    assert content.skills[1].digest == tree_digest(only_a)
+    assert content.skills["a"] == tree_digest(only_a)
 
 
 def test_unselected_skill_does_not_affect_digest() -> None:
@@ -247,8 +248,8 @@ def test_reports_empty_selection(files: dict[str, bytes]) -> None:
     result = read_plugin(plugin(**files), [])
     assert summarize(result) == [NOTHING_SELECTED]
     assert result.content
-    assert result.content.skills == ()
-    assert list(result.content.package.files) == ["plugin.json"]
+    assert result.content.skills == {}
+    assert result.content.tree_digest == tree_digest(plugin())
 
 
 NOT_FOUND: dict[str, tuple[dict[str, bytes], str]] = {
@@ -347,12 +348,17 @@ def test_follows_links_inside_plugin() -> None:
         tar_entry(b"p/skills", kind=b"2", link=b"shared"),
         tar_entry(b"p/shared/a/notes.md", kind=b"2", link=b"../notes.md"),
     )
-    result = read_plugin(read_archive(archive, "p.tar").subtree("p"), ["a"])
+    package = read_archive(archive, "p.tar").subtree("p")
+    result = read_plugin(package, ["a"])
     assert summarize(result) == []
     assert result.content
-    assert list(result.content.package.files) == ["plugin.json", "skills/a/SKILL.md", "skills/a/notes.md"]
+    assert list(select_plugin_files(package, ["a"]).files) == [
+        "plugin.json",
+        "skills/a/SKILL.md",
+        "skills/a/notes.md",
+    ]
     copied = Package({"SKILL.md": PackageFile(skill("a")), "notes.md": PackageFile(b"notes")})
-    assert result.content.skills[0].digest == tree_digest(copied)
+    assert result.content.skills["a"] == tree_digest(copied)
 
 
 def test_rejects_link_to_elsewhere_in_artifact(snapshot: SnapshotAssertion) -> None:

@@ -154,7 +154,7 @@ def test_rejects_non_utf8() -> None:
 def test_standalone_skill_digest_covers_whole_package() -> None:
     content = read_skill(package(GOOD, x=b"1"), "review").content
     assert content
-    assert content.digest == tree_digest(package(GOOD, x=b"1"))
+    assert content.tree_digest == tree_digest(package(GOOD, x=b"1"))
 
 
 def test_skill_file_must_be_at_root() -> None:
