@@ -37,7 +37,7 @@ def marshal_yaml(value: Mapping[str, Any]) -> str:
     stream = list(_document_events(value))
     text: str = yaml.emit(stream, Dumper=yaml.CDumper, width=_WIDTH, allow_unicode=True)
     # libyaml adds an end marker after a final `|+` block, but yaml.v2 does not.
-    return text.removesuffix(_END_MARK)
+    return text.removesuffix(_END_MARK) if text.endswith(f"\n{_END_MARK}") else text
 
 
 def _document_events(value: Mapping[str, Any]) -> Iterator[Event]:

@@ -40,6 +40,8 @@ from tests.compiler.agentplugin.config_values import ValueMaker
         ([], "[]"),
         ("", '""'),
         ("plain text", "plain text"),
+        ("Thinking...", "Thinking..."),
+        ("a\n...\n", "|\n  a\n  ..."),
         ("a: b", "'a: b'"),
         ("it's", "it's"),
         ("'", "''''"),
