@@ -66,6 +66,8 @@ def _describe_member(
     if provider := agent.optional_provider:
         endpoint = redact_url(provider.endpoint) if provider.endpoint else None
         model = {"provider": provider.model.provider, "name": provider.model_name[0], "endpoint": endpoint}
+    elif node.template.model_config:  # The ModelConfig is not in the repository, so only its name is known.
+        model = {"provider": None, "name": node.template.model_config, "endpoint": None}
     return {
         "path": node.path,
         "template": node.template.name,

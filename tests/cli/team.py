@@ -160,12 +160,10 @@ def write_team(directory: Path) -> Path:
 
 
 def write_plain_team(directory: Path) -> Path:
-    """Write the team as a user of kagent's controller has it before `init`: no RenderConfig or Secret."""
+    """Write the team as a user of kagent's controller has it before `init`, without a RenderConfig."""
     write_team(directory)
     (directory / "kagent-render.yaml").unlink()
     edit(directory / "lead.yaml", DEDICATED, "")
-    manifests = [text for text in INPUTS.split("---\n") if "kind: Secret" not in text]
-    (directory / "inputs.yaml").write_text("---\n".join(manifests))
     return directory
 
 

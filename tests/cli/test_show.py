@@ -35,6 +35,12 @@ def test_plain_manifests(plain_team: Path, snapshot: SnapshotAssertion) -> None:
     assert result.out == snapshot
 
 
+def test_missing_model_is_named(plain_team: Path) -> None:
+    edit(plain_team / "lead.yaml", "name: aws", "name: elsewhere")
+    (lead,) = agents(plain_team, "lead")
+    assert lead["members"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
+
+
 def test_june_agent_holds_its_secrets_and_can_reach_any_host(
     june_team: Path, snapshot: SnapshotAssertion
 ) -> None:
