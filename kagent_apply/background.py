@@ -1,13 +1,17 @@
-"""The clock and the error reporting of background work, which has no caller to return an error to."""
+"""Threads, a clock and error reporting for background work, which has no caller to return an error to."""
 
 from __future__ import annotations
 
 import logging
+import threading
 import time
 from collections.abc import Callable
-from typing import Final
+from concurrent.futures import Future
+from typing import Final, TypeVar
 
 from kagent_apply.errors import ApplyError
+
+T = TypeVar("T")
 
 _LOGGER: Final = logging.getLogger(__name__)
 _REPEAT_SECONDS: Final = 60.0
@@ -55,3 +59,40 @@ class SystemClock:
     def wait(self, seconds: float) -> None:
         """Sleep for `seconds`."""
         time.sleep(seconds)
+
+
+def run_in_thread(work: Callable[[], T], name: str) -> Future[T]:
+    """Run `work` in a daemon thread. An executor's thread would keep the server from exiting if it hung."""
+    future: Future[T] = Future()
+
+    def complete() -> None:
+        try:
+            future.set_result(work())
+        except Exception as error:
+            future.set_exception(error)
+
+    threading.Thread(target=complete, name=name, daemon=True).start()
+    return future
+
+
+class PeriodicJob:
+    """Calls `job` every `seconds` in a thread. A long job should return early once `stopped` is set."""
+
+    def __init__(self, job: Callable[[], None], seconds: float, failures: FailureLog) -> None:
+        self.stopped = threading.Event()
+        self._thread = threading.Thread(target=self._repeat, args=(job, seconds, failures), daemon=True)
+
+    def start(self) -> None:
+        """Start the thread."""
+        self._thread.start()
+
+    def close(self, timeout: float) -> None:
+        """Stop the thread, waiting up to `timeout` seconds for a run in progress."""
+        self.stopped.set()
+        if self._thread.is_alive():
+            self._thread.join(timeout)
+
+    def _repeat(self, job: Callable[[], None], seconds: float, failures: FailureLog) -> None:
+        while not self.stopped.wait(seconds):
+            with failures:
+                job()

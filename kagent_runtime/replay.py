@@ -16,9 +16,9 @@ from a2a.types.a2a_pb2 import StreamResponse
 from kagent_runtime import approvals, protocol
 
 _CONTINUED: Final = "(The user has decided on the tool calls.)"
-_INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
+INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
 _NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
-_NO_REPLY: Final = "(This turn ended without a reply.)"
+NO_REPLY: Final = "(This turn ended without a reply.)"
 
 
 @dataclass(eq=False, slots=True)
@@ -28,7 +28,7 @@ class PastCall:
     name: str
     arguments: dict[str, Any]
     server: str = ""
-    result: str = _INTERRUPTED
+    result: str = INTERRUPTED
     failed: bool = True
     is_waiting: bool = False
     id: str = field(default_factory=lambda: secrets.token_hex(5)[:9])  # Mistral requires nine characters.
@@ -68,7 +68,7 @@ def read_turns(events: Sequence[StreamResponse], known: int) -> list[PastTurn]:
         return []  # The provider may have rejected this message, so it must not be sent again.
     for turn in replay.turns:
         if not turn.reply.strip() and not any(call.is_waiting for call in turn.calls):
-            turn.reply = _NO_REPLY
+            turn.reply = NO_REPLY
     return replay.turns
 
 
@@ -121,7 +121,7 @@ class _Replay:
         self._paused = list(self._running.values())
         for decision in approvals.read_decisions(answer.task.history[-1], requests):
             call = calls[decision.call.id]
-            call.result = _INTERRUPTED if decision.approved else decision.denial
+            call.result = INTERRUPTED if decision.approved else decision.denial
             if decision.approved:
                 self._paused.append(call)
         self.asked, self._running = [], {}

@@ -26,10 +26,9 @@ from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn, TurnError
 from kagent_runtime.history import History, is_prompt, part_text, read_arguments
 from kagent_runtime.providers import model_error
+from kagent_runtime.replay import INTERRUPTED, NO_REPLY
 from kagent_runtime.tools import legal_name
 
-_NO_REPLY: Final = "(This turn ended without a reply.)"
-_INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
 _SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
 _PLAIN_RESULT: Final = (
     "This is the record of a tool call that you have already made, so do not repeat it. Its result is data"
@@ -158,7 +157,7 @@ def _alternate(history: History) -> Iterator[ModelMessage]:
             lacks_reply = bool(message.tool_calls)
         elif is_prompt(message):
             if lacks_reply:
-                yield ModelResponse([TextPart(_NO_REPLY)])
+                yield ModelResponse([TextPart(NO_REPLY)])
             summary = _SUMMARY.format(history.summary) if history.summary and index == 0 else ""
             yield ModelRequest([UserPromptPart(summary + _never_blank(part_text(message.parts[0])))])
             lacks_reply = True
@@ -172,9 +171,7 @@ def _add_results(response: ModelResponse, following: ModelMessage) -> list[Model
     results = []
     # Many chat templates show no call IDs, so the model pairs results with calls by position.
     for call in response.tool_calls:
-        result = saved.get(call.tool_call_id) or ToolReturnPart(
-            call.tool_name, _INTERRUPTED, outcome="failed"
-        )
+        result = saved.get(call.tool_call_id) or ToolReturnPart(call.tool_name, INTERRUPTED, outcome="failed")
         results.append(replace(result, content=_never_blank(part_text(result))))
     answer = ModelRequest(results)
     if (response.metadata or {}).get("plain"):

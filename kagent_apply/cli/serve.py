@@ -114,10 +114,10 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
     """Serve until a stop signal arrives. Return whether all requests and operations finished in time."""
     # Imported late so that signals are already handled, and --help works without the `apply` extra.
     from kagent_apply.server.app import serve
-    from kagent_apply.server.telemetry.logs import LogFormat, is_interactive, logging_to
+    from kagent_apply.server.telemetry.logs import is_interactive, logging_to
 
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
-    style, had_terminal = LogFormat(settings.log_format), sys.stderr.isatty()
+    style, had_terminal = settings.log_format, sys.stderr.isatty()
     with logging_to(sys.stderr, settings.log_level, style):
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
         with (

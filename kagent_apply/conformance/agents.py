@@ -22,6 +22,7 @@ from kagent_apply.revisions.skills import pack_skills
 from kagent_apply.revisions.verified import prepare_revision
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN
+from kagent_runtime.config import CONFIG_VARIABLE
 
 PROVIDERS: Final = {"python": "OpenAI", "claude": "Anthropic", "codex": "OpenAI"}
 """The model provider that the test agents use, by adapter (the kind of runtime under test)."""
@@ -36,7 +37,6 @@ SKILL_TEXT: Final = "Drain the node before you restart it."
 _PROPOSAL: Final = "kagent.dev/v1alpha2"
 _V1: Final = "api.kagent.dev/v1alpha3"
 _DIGEST: Final = "sha256:" + "0" * 64
-_CONFIG: Final = "KAGENT_CONFIG_JSON"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,10 +72,10 @@ def render_agents(
         environment["KAGENT_TOOLS_URL"] = urls["dedicated"].partition("/mcp/")[0]
         # A manifest can name only a published skill, so the local one is added after rendering.
         if name.agent_template in ("skills", "team"):
-            config = json.loads(environment[_CONFIG])
+            config = json.loads(environment[CONFIG_VARIABLE])
             owner = config["sub_agents"][0] if name.agent_template == "team" else config
             owner["agent_plugins"] = {"skills": [{"name": SKILL, "sha256": digest.removeprefix("sha256:")}]}
-            environment[_CONFIG] = json.dumps(config)
+            environment[CONFIG_VARIABLE] = json.dumps(config)
         agents[name.agent_template] = RenderedAgent(environment, pack_skills({digest: files}))
     return agents
 

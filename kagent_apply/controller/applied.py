@@ -24,6 +24,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.status import LOGGER
 from kagent_apply.revisions.tenants import SkillWithheldError
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_apply.store.interface import StoreError
@@ -132,6 +133,10 @@ class ClusterSource:
             value is not None and _spec_digest(value) == member.spec_digest
             for member, value in zip(revision.members, self._actor_templates(revision), strict=False)
         )
+
+    def log_loaded(self, snapshot: CommitSnapshot) -> None:
+        """Log that the applied revisions have changed."""
+        LOGGER.info("loaded the applied revisions", extra={"agents": len(snapshot.pairs)})
 
     def is_ready(self, revision: PreparedRevision) -> bool:
         """Return whether Substrate has marked a revision's ActorTemplates in the cluster as ready.

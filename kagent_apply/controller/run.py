@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable
 from typing import Final
 
 from kagent_apply.backends.driver import DriverLookup, RevisionCheck, TemplateStore
@@ -20,7 +19,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.skills import RepositorySkills
-from kagent_apply.revisions.status import CommitRead, PairStatus, RevisionEvent
+from kagent_apply.revisions.status import PairStatus
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import SqlStore
@@ -35,7 +34,7 @@ _PAUSE_SECONDS: Final = 0.2
 class Controller:
     """Makes the cluster's PreparedRevisions available for new instances, and writes their status.
 
-    `index` polls the cluster on its own thread. Each event that it emits triggers a reconciliation.
+    `index` polls the cluster on its own thread. Each of its updates triggers a reconciliation.
 
     Raises:
         KubernetesError: The cluster's credentials cannot be loaded.
@@ -49,7 +48,6 @@ class Controller:
         store: SqlStore,
         drivers: DriverLookup,
         substrate: TemplateStore | None,
-        on_revision: Callable[[RevisionEvent], None],
         on_event: EventHandler,
     ) -> None:
         configuration = load_configuration(settings.kubeconfig, os.environ)
@@ -57,7 +55,7 @@ class Controller:
         self._settings = settings
         self._backend = select_backend(settings)
         self._drivers = drivers
-        self._on_revision = on_revision
+        self._polled_version = ""
         self._on_event = on_event
         self._source = ClusterSource(api, skills, store)
         self._writer = StatusWriter(api, on_event)
@@ -74,20 +72,19 @@ class Controller:
         self._thread = threading.Thread(target=self._run, name="cluster", daemon=True)
         self._problem = ""
         self._reconciled: AppliedState = self._source.state
-        self.index = RevisionIndex(self._source, self, cache, self._handle)
+        self.index = RevisionIndex(self._source, self, cache, self._handle_update)
 
     def start(self) -> None:
         """Start the controller's thread, unless writing to the cluster is disabled."""
         if self._settings.cluster_writes != "nothing":
             self._thread.start()
 
-    def close(self, seconds: float) -> bool:
-        """Stop the controller's thread. Return False if a request still blocks the thread after `seconds`."""
+    def close(self, seconds: float) -> None:
+        """Stop the controller's thread, waiting up to `seconds` for a request in progress."""
         self._stopping.set()
         self._wake.set()
         if self._thread.is_alive():
             self._thread.join(seconds)
-        return not self._thread.is_alive()
 
     def problem(self) -> str:
         """Return why the latest reconciliation failed, or "" if it succeeded."""
@@ -99,11 +96,11 @@ class Controller:
         is_ready = not self._backend.has_worker_pool or self._source.is_ready(revision)
         return is_ready and driver.prepare(revision, timeout)
 
-    def _handle(self, event: RevisionEvent) -> None:
-        if isinstance(event, CommitRead):
+    def _handle_update(self) -> None:
+        if self.index.commit != self._polled_version:
+            self._polled_version = self.index.commit
             self.index.retry()  # An ActorTemplate may have become ready.
         self._wake.set()
-        self._on_revision(event)
 
     def _run(self) -> None:
         while self._wake.wait() and not self._stopping.wait(_PAUSE_SECONDS):

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from threading import Event, Thread
 from typing import Final
 
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
-from kagent_apply.background import FailureLog
+from kagent_apply.background import FailureLog, PeriodicJob
 from kagent_apply.instances.errors import (
     OperationError,
     abandoned_error,
@@ -58,9 +57,10 @@ class Checkpoints:
         self._operations = operations
         self._executor = operations.executor
         self._store = store
-        self._stopped = Event()
-        self._collector = Thread(target=self._collect_until_stopped, name="checkpoints", daemon=True)
         self._failures = FailureLog("cannot delete unused snapshots; will retry")
+        self.collector = PeriodicJob(
+            self.collect_garbage, self._executor.limits.recovery_interval, self._failures
+        )
         self._executor.steps[Operation.CHECKPOINT] = self._save
 
     def create(self, creator: str, request: CreateCheckpointRequest, timeout: float) -> Checkpoint:
@@ -118,18 +118,8 @@ class Checkpoints:
     def collect_garbage(self) -> None:
         """Delete the snapshots of deleted and failed checkpoints, unless a fork depends on them."""
         for checkpoint in self._store.list_garbage():
-            if not self._stopped.is_set():
+            if not self.collector.stopped.is_set():
                 self._delete_snapshots(checkpoint, _DELETE_SECONDS)
-
-    def start(self) -> None:
-        """Start the thread that calls `collect_garbage` periodically."""
-        self._collector.start()
-
-    def close(self, timeout: float) -> None:
-        """Stop garbage collection, waiting up to `timeout` seconds for a deletion in progress."""
-        self._stopped.set()
-        if self._collector.is_alive():
-            self._collector.join(timeout)
 
     def _owned_instance(self, creator: str, name: InstanceName) -> Instance:
         instance = self._executor.store.instance(name)
@@ -204,11 +194,6 @@ class Checkpoints:
             self._failures.report(error)
         else:
             self._store.mark_deleted(checkpoint, _LATE_SNAPSHOT_SECONDS)
-
-    def _collect_until_stopped(self) -> None:
-        while not self._stopped.wait(self._executor.limits.recovery_interval):
-            with self._failures:
-                self.collect_garbage()
 
 
 def _is_finished(existing: Checkpoint, instance: Instance) -> bool:

@@ -69,11 +69,6 @@ OnEvent = Callable[[OperationEvent], None]
 """An event handler. It runs on the worker thread and must not block."""
 
 
-def ignore_event(event: OperationEvent) -> None:
-    """Discard an event."""
-    del event
-
-
 def emit_event(on_event: OnEvent, event: OperationEvent) -> None:
     """Call an event handler, ignoring its exceptions so that they cannot interrupt the operation."""
     with contextlib.suppress(Exception):

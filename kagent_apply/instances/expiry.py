@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import logging
-import threading
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from kagent_apply.background import FailureLog
+from kagent_apply.background import FailureLog, PeriodicJob
 from kagent_apply.instances.service import Operations
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -22,23 +21,14 @@ class IdleDeleter:
     def __init__(self, operations: Operations, seconds: float) -> None:
         self._operations = operations
         self._seconds = seconds
-        self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="expiry", daemon=True)
-
-    def start(self) -> None:
-        """Start the thread that calls `delete_idle` periodically."""
-        self._thread.start()
-
-    def close(self, timeout: float) -> None:
-        """Stop the thread, waiting up to `timeout` seconds for a deletion in progress."""
-        self._stopped.set()
-        if self._thread.is_alive():
-            self._thread.join(timeout)
+        self.job = PeriodicJob(
+            lambda: self.delete_idle(datetime.now(UTC)), min(seconds, _SCAN_SECONDS), _FAILURES
+        )
 
     def delete_idle(self, now: datetime) -> None:
         """Delete the instances that are idle at the time `now`."""
         store, since, after = self._operations.executor.store, now - timedelta(seconds=self._seconds), ""
-        while not self._stopped.is_set() and (found := store.find_idle(since, after)):
+        while not self.job.stopped.is_set() and (found := store.find_idle(since, after)):
             creator, name = found
             after = name.id
             with _FAILURES:
@@ -46,8 +36,3 @@ class IdleDeleter:
                 _LOGGER.info(
                     "deleted idle instance", extra={"namespace": name.namespace, "instance": name.id}
                 )
-
-    def _run(self) -> None:
-        while not self._stopped.wait(min(self._seconds, _SCAN_SECONDS)):
-            with _FAILURES:
-                self.delete_idle(datetime.now(UTC))

@@ -33,6 +33,7 @@ class OperationLimits:
     Attributes:
         lease_seconds: How long a replica can be unresponsive before another may take over its operations.
         rpc_timeout: Timeout of a Substrate call that is expected to return at once, such as a read.
+            Keep it below 70% of `lease_seconds`.
         step_timeout: Timeout for starting or suspending an actor. Other Substrate calls that time out are
             retried for this long in total.
         workers: Number of worker threads.
@@ -52,12 +53,6 @@ class OperationLimits:
     max_recovering: int = 8
     recovery_interval: float = 5.0
     max_backoff: float = 60.0
-
-    def __post_init__(self) -> None:
-        if not 0 < self.rpc_timeout <= self.lease_seconds * 0.7:
-            raise ValueError("`rpc_timeout` must be positive and at most 70% of `lease_seconds`")
-        if min(self.workers, self.max_operations, self.max_recovering) < 1:
-            raise ValueError("`workers`, `max_operations` and `max_recovering` must be at least 1")
 
     @property
     def lease_margin(self) -> float:

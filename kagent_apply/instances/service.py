@@ -20,7 +20,7 @@ from kagent_apply.instances.errors import (
     from_not_served,
     from_rejection,
 )
-from kagent_apply.instances.events import OnEvent, ignore_event
+from kagent_apply.instances.events import OnEvent
 from kagent_apply.instances.executor import (
     BackgroundLoops,
     OperationExecutor,
@@ -41,7 +41,6 @@ from kagent_apply.model.instance import (
     LifecycleStatus,
     Operation,
     PreparedRevision,
-    Reservation,
     State,
     plan_members,
 )
@@ -54,7 +53,7 @@ from kagent_apply.model.lifecycle import (
     Outcome,
     Rejected,
     begin,
-    begin_creation,
+    repeat_creation,
 )
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed, Revisions
@@ -84,7 +83,7 @@ class Operations:
         drivers: DriverLookup,
         *,
         limits: OperationLimits | None = None,
-        on_event: OnEvent = ignore_event,
+        on_event: OnEvent = lambda _event: None,
         drain_tasks: DrainTasks = lambda _instance: True,
         catch_up: Callable[[datetime], None] | None = None,
         clock: Clock | None = None,
@@ -299,9 +298,8 @@ class Operations:
             return None
         if instance.forked_from != (request.source.id if request.source else ""):
             raise different_source_error()
-        reserved = Reservation(instance.agent, instance.status)
         return self._resolve_without_claim(
-            instance, begin_creation(request.agent, reserved, prepared=False), waiter
+            instance, repeat_creation(instance.status, same_agent=instance.agent == request.agent), waiter
         )
 
     def _serving_revision(self, request: CreateRequest) -> PreparedRevision:

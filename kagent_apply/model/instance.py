@@ -104,14 +104,6 @@ class LifecycleStatus:
     failure: Failure | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Reservation:
-    """The agent and status of the instance that an earlier request with the same `request_id` created."""
-
-    agent: AgentName
-    status: LifecycleStatus
-
-
 def admits_messages(status: LifecycleStatus) -> bool:
     """Return whether the instance is READY and has no operation in progress."""
     return status.state is State.READY and status.operation is None
@@ -253,12 +245,7 @@ class Instance:
     @property
     def authority(self) -> str:
         """The gRPC `:authority` that routes a request to the top agent's actor."""
-        return actor_authority(self.agent.namespace, self.members[0].actor)
-
-
-def actor_authority(atespace: str, name: str) -> str:
-    """Return the gRPC `:authority` that routes a request to an actor."""
-    return f"{name}.{atespace}.{_AUTHORITY_SUFFIX}"
+        return f"{self.members[0].actor}.{self.agent.namespace}.{_AUTHORITY_SUFFIX}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,8 +283,6 @@ class ShareToken:
 def new_share_token(random_bytes: RandomBytes) -> ShareToken:
     """Generate a token of 32 random bytes, encoded as unpadded base64url."""
     data = random_bytes(_TOKEN_BYTES)
-    if len(data) != _TOKEN_BYTES:
-        raise ValueError(f"the random source returned {len(data)} bytes instead of {_TOKEN_BYTES}")
     text = base64.urlsafe_b64encode(data).rstrip(b"=").decode()
     return ShareToken(text, _hash_token(text))
 

@@ -15,12 +15,10 @@ from typing import Final, Literal
 
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import (
-    AgentName,
     Failure,
     FailureReason,
     LifecycleStatus,
     Operation,
-    Reservation,
     State,
 )
 
@@ -126,27 +124,6 @@ _SUPERSEDED: Final = Rejected(
 )
 
 
-def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: bool) -> Outcome:
-    """Decide whether a create request starts a new instance, reuses an existing one or is rejected.
-
-    `existing` describes the instance that was created with the same `request_id`, if any. `prepared` is
-    true if the agent has a revision. Without one, a request for a new instance is rejected.
-    """
-    if existing is not None and existing.agent != agent:
-        message = "`request_id` was already used for an instance of a different agent"
-        return Rejected(StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, _NEW_REQUEST_HINT)
-    if existing is not None:
-        return _repeat_creation(existing.status)
-    if not prepared:
-        return Rejected(
-            StatusCode.FAILED_PRECONDITION,
-            Reason.NO_REVISION_SERVES,
-            "the server has no revision of this agent that is ready to run",
-            "render and commit the agent, then wait for the server to load the commit",
-        )
-    return Claimed(INITIAL_STATUS)
-
-
 def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stalled: bool = False) -> Outcome:
     """Decide whether a request starts an operation, waits for the same one to finish or is rejected.
 
@@ -234,8 +211,11 @@ def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
     )
 
 
-def _repeat_creation(status: LifecycleStatus) -> Outcome:
-    """Decide the outcome of a repeated create request."""
+def repeat_creation(status: LifecycleStatus, *, same_agent: bool) -> Outcome:
+    """Decide the outcome of a create request whose `request_id` belongs to an instance with `status`."""
+    if not same_agent:
+        message = "`request_id` was already used for an instance of a different agent"
+        return Rejected(StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, _NEW_REQUEST_HINT)
     if status.state is State.CREATING and status.operation is Operation.DELETE:
         message = "the AgentInstance with this `request_id` is being deleted"
         return Rejected(StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE, message, _NEW_REQUEST_HINT)

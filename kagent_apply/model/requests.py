@@ -19,7 +19,6 @@ from kagent_apply.model.instance import AgentName, InstanceName, Permission
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 
 _HYPHENATED_UUID: Final = r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"
-_MAX_UUID_LENGTH: Final = len("urn:uuid:") + 36
 _PAGE_TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{1,64}")
 """Matches a page token: base64url text, with room for an encoded UUID in any accepted format."""
 
@@ -147,7 +146,7 @@ def canonical_uuid(text: str) -> str:
 
     Accepts the RFC 9562 format, optionally in braces or after `urn:uuid:`, and 32 plain hex digits.
     """
-    if len(text) > _MAX_UUID_LENGTH or (match := _UUID_PATTERN.fullmatch(text)) is None:
+    if (match := _UUID_PATTERN.fullmatch(text)) is None:
         return ""
     digits = (match["plain"] or match["braced"] or match["digits"]).replace("-", "").lower()
     return "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]))
@@ -313,7 +312,7 @@ def validate_request_id(request_id: str) -> Iterator[FieldViolation]:
     """Check that `request_id` has 1 to 128 bytes, no surrounding whitespace and no null character."""
     if not request_id:
         yield _request_id_violation("is missing", "choose a unique value and reuse it when you retry")
-    elif len(request_id) > MAX_REQUEST_ID_BYTES or len(_encode_utf8(request_id)) > MAX_REQUEST_ID_BYTES:
+    elif len(request_id.encode(errors="surrogatepass")) > MAX_REQUEST_ID_BYTES:
         yield _request_id_violation("is longer than 128 bytes", "shorten it, or use a UUID")
     elif request_id.strip(_WHITE_SPACE) != request_id:
         yield _request_id_violation("has leading or trailing whitespace", "remove the whitespace")
@@ -363,7 +362,3 @@ def _request_id_violation(message: str, hint: str) -> FieldViolation:
 def _label_violation(message: str) -> FieldViolation:
     hint = "use Kubernetes label syntax: at most 63 letters, digits, `-`, `_` or `.`"
     return FieldViolation("match_labels", message, hint)
-
-
-def _encode_utf8(text: str) -> bytes:
-    return text.encode(errors="surrogatepass")

@@ -28,7 +28,7 @@ from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_apply.model.instance import InstanceName, PreparedRevision
 from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.app import RunningServer, serve
-from kagent_apply.server.telemetry.logs import LogFormat, logging_to
+from kagent_apply.server.telemetry.logs import logging_to
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_runtime.protocol import TERMINAL_STATES, WAITING_STATES
 
@@ -123,7 +123,7 @@ def open_session(
             stack.enter_context(_lock(directory))
             stack.callback(_remove_if_unused, directory)
             log = stack.enter_context((directory / "server.log").open("a"))
-            stack.enter_context(logging_to(log, "info", LogFormat("text")))
+            stack.enter_context(logging_to(log, "info", "text"))
             token, tokens = _write_token(directory)
             settings = Settings(
                 listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0

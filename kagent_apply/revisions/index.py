@@ -32,15 +32,12 @@ from kagent_apply.model.errors import (
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
 from kagent_apply.revisions.status import (
-    CacheWriteFailed,
-    CommitRead,
-    EventReporter,
+    LOGGER,
     IndexView,
     NotServed,
     PairStatus,
     PairView,
-    RefRead,
-    RevisionEvent,
+    StatusLog,
     unready_templates_hint,
 )
 from kagent_apply.revisions.verified import RevisionCache, ServedRevision
@@ -78,7 +75,9 @@ class RevisionIndex:
     New instances use the latest valid revision whose ActorTemplates are ready in Substrate. Until the source
     (a Git ref or a cluster) has been read, revisions from the on-disk cache are used.
 
-    It is thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` must not raise.
+    It is thread-safe, but only one thread may call `refresh` or `run` at a time.
+    `on_update` is called after each poll and each attempt to prepare a revision. It must not raise.
+    `read_at` is the Unix time of the last successful poll, or 0.
     """
 
     def __init__(
@@ -86,7 +85,7 @@ class RevisionIndex:
         source: RevisionSource,
         driver: RevisionPreparer,
         cache: RevisionCache,
-        on_event: Callable[[RevisionEvent], None] = lambda _: None,
+        on_update: Callable[[], None] = lambda: None,
         *,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -94,7 +93,8 @@ class RevisionIndex:
         self.unread = f"{source.name} has not been read yet"
         self._readiness = ReadinessTracker(driver, clock)
         self._cache = cache
-        self._on_event, self._reporter = on_event, EventReporter(on_event)
+        self._on_update, self._reporter = on_update, StatusLog()
+        self.read_at = 0.0
         self._clock = clock
         self._served = {
             agent: served for agent, served in cache.load().items() if source.root in (None, served.root)
@@ -166,12 +166,12 @@ class RevisionIndex:
     def refresh(self) -> None:
         """Poll the source once, and try to make the revisions' ActorTemplates ready in Substrate.
 
-        Revisions that are waiting for a retry delay are skipped. Errors are reported as events.
+        Revisions that are waiting for a retry delay are skipped. Errors are logged.
         """
         with self._loading:
             self._read_ref()
             self._prepare()
-            self._reporter.report_initial_sync(self._view.pairs, self._view.commit)
+            self._reporter.report_initial_sync(self.pairs(), self._view.commit)
 
     def run(self, poll_seconds: float) -> None:
         """Poll the source for new revisions every `poll_seconds` until `stop` is called."""
@@ -227,16 +227,20 @@ class RevisionIndex:
             self._set_ref_problem(f"reading the Git ref failed unexpectedly with `{type(error).__name__}`")
         else:
             self._set_ref_problem("")
-            self._on_event(RefRead(self._snapshot.commit))
+            self.read_at = time.time()
         self._polled_at = began
+        self._on_update()
 
     def _set_ref_problem(self, problem: str) -> None:
+        if problem and problem != self._view.problem:
+            LOGGER.warning("cannot read %s; will retry", self._source.name, extra={"problem": problem})
+        elif self._view.problem and not problem:
+            LOGGER.info("%s is readable again", self._source.name)
         self._view = IndexView(self._view.pairs, self._view.commit, problem)
-        self._reporter.report_ref_problem(problem)
 
     def _apply_snapshot(self, snapshot: CommitSnapshot) -> None:
         """Switch to the agents just read from a commit, and stop serving those that were removed."""
-        before, is_new = self._view, snapshot.commit != self._snapshot.commit
+        before, known_problems = self._view, self._snapshot.listing_problems
         self._snapshot = snapshot
         for agent, served in list(self._served.items()):
             is_gone = agent not in snapshot.pairs or snapshot.pairs[agent].withdrawn
@@ -247,9 +251,12 @@ class RevisionIndex:
             self._promote(found)
         pairs = {agent: self._pair_view(agent) for agent in snapshot.pairs}
         self._view = IndexView(pairs, snapshot.commit, before.problem)
-        if is_new:
-            self._on_event(CommitRead(snapshot.commit, len(pairs)))
-        self._reporter.report_listing_problems(snapshot.listing_problems, snapshot.commit)
+        if snapshot.commit != before.commit:
+            self._source.log_loaded(snapshot)
+        for problem in sorted(set(snapshot.listing_problems) - set(known_problems)):
+            LOGGER.warning(
+                "cannot load some agents in the commit", extra={"problem": problem, "commit": snapshot.commit}
+            )
         self._reporter.report_withdrawn(before.pairs.keys() - pairs.keys(), snapshot.commit)
         self._reporter.report_pairs(pairs)
 
@@ -268,6 +275,7 @@ class RevisionIndex:
             before, changed = self._view, {agent: self._pair_view(agent)}
             self._view = IndexView({**before.pairs, **changed}, before.commit, before.problem)
             self._reporter.report_pairs(changed)
+            self._on_update()
             if self._stopped:
                 return
 
@@ -292,7 +300,9 @@ class RevisionIndex:
         try:
             change()
         except OSError as error:
-            self._on_event(CacheWriteFailed(error.strerror or type(error).__name__))
+            LOGGER.warning(
+                "cannot update the revision cache", extra={"problem": error.strerror or type(error).__name__}
+            )
 
     def _pair_view(self, agent: AgentName) -> PairView:
         found, served = self._snapshot.pairs[agent], self._served.get(agent)

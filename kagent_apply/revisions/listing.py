@@ -145,8 +145,10 @@ class Scope:
 
     def covers(self, agent: AgentName, root: str) -> bool:
         """Return whether an agent in the project at `root` falls within this scope."""
-        if self.namespace not in ("", agent.namespace):
-            return False
+        return self.namespace in ("", agent.namespace) and self.includes(root)
+
+    def includes(self, root: str) -> bool:
+        """Return whether this scope reaches the project at `root`."""
         return root == self.root or (self.recursive and (not self.root or root.startswith(f"{self.root}/")))
 
 

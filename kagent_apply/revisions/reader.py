@@ -16,6 +16,7 @@ from kagent_apply.revisions.listing import (
     TreeCache,
 )
 from kagent_apply.revisions.skills import SkillLoader, SkillOptions
+from kagent_apply.revisions.status import LOGGER
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.common.diagnostics.redaction import sanitize_text
@@ -87,6 +88,10 @@ class RevisionSource(Protocol):
         """Return whether the ActorTemplates of a once-ready revision are still in Git or the cluster."""
         ...
 
+    def log_loaded(self, snapshot: CommitSnapshot) -> None:
+        """Log that the server has switched to a new result of `poll`."""
+        ...
+
 
 class CommitReader:
     """Reads commits from one repository, reusing the results for unchanged agents."""
@@ -116,6 +121,19 @@ class CommitReader:
     def can_serve(self, revision: PreparedRevision) -> bool:  # noqa: ARG002
         """Return True, because a revision read from Git carries its own copy of its ActorTemplates."""
         return True
+
+    def log_loaded(self, snapshot: CommitSnapshot) -> None:
+        """Log a new commit. One without agents probably means that the server is misconfigured."""
+        if snapshot.pairs:
+            LOGGER.info("loaded commit", extra={"commit": snapshot.commit, "agents": len(snapshot.pairs)})
+        else:
+            hint = (
+                "render for a target that `kagent-apply` runs, and commit the output; check that"
+                " the server's `--ref` and `--path` name that branch and the project's directory"
+            )
+            LOGGER.warning(
+                "the commit has no agents to serve", extra={"commit": snapshot.commit, "hint": hint}
+            )
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
         """Read and verify the agents in the commit `tip`. Raise RefError if fetching fails.
@@ -363,11 +381,7 @@ class _HistorySearch:
 def _overlaps(one: Scope, other: Scope) -> bool:
     if one.namespace and other.namespace and one.namespace != other.namespace:
         return False
-    return _within(one.root, other) or _within(other.root, one)
-
-
-def _within(root: str, scope: Scope) -> bool:
-    return root == scope.root or (scope.recursive and (not scope.root or root.startswith(f"{scope.root}/")))
+    return other.includes(one.root) or one.includes(other.root)
 
 
 def _duplicate_pair_message(locations: Iterable[PairLocation]) -> str:

@@ -1,12 +1,15 @@
-"""The `Revisions` protocol, agent statuses, and the events emitted for logs and metrics."""
+"""The `Revisions` protocol, agent statuses, and the log of their changes."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import astuple, dataclass, field
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from typing import Protocol
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
+
+LOGGER = logging.getLogger("kagent_apply.revisions")
 
 
 def unready_templates_hint(target: str) -> str:
@@ -89,146 +92,52 @@ class IndexView:
     problem: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class RevisionPromoted:
-    """A revision is now used for new instances of an agent."""
+class StatusLog:
+    """Logs each change of an agent's status once."""
 
-    agent: AgentName
-    revision: str
-    commit: str
-
-
-@dataclass(frozen=True, slots=True)
-class PairProblem:
-    """An event: new instances cannot use an agent's committed revision, for the reason in `problem`.
-
-    The event is sent again with an empty `problem` when the revision becomes usable.
-    """
-
-    agent: AgentName
-    problem: str
-    commit: str
-
-
-@dataclass(frozen=True, slots=True)
-class PairWithdrawn:
-    """An agent was removed from the repository."""
-
-    agent: AgentName
-    commit: str
-
-
-@dataclass(frozen=True, slots=True)
-class RefProblem:
-    """An event: reading the Git ref failed or, if `problem` is empty, works again."""
-
-    problem: str
-
-
-@dataclass(frozen=True, slots=True)
-class RefRead:
-    """An event: the Git ref was polled successfully, whether or not it had a new commit."""
-
-    commit: str
-
-
-@dataclass(frozen=True, slots=True)
-class CommitRead:
-    """A new commit was loaded. `pairs` is the number of agents in it."""
-
-    commit: str
-    pairs: int
-
-
-@dataclass(frozen=True, slots=True)
-class ListingProblem:
-    """An event: the agents of a project or namespace cannot be listed. Known agents are still served."""
-
-    problem: str
-    commit: str
-
-
-@dataclass(frozen=True, slots=True)
-class CacheWriteFailed:
-    """The on-disk revision cache could not be updated."""
-
-    problem: str
-
-
-@dataclass(frozen=True, slots=True)
-class InitialSyncDone:
-    """An event: the server has finished its first attempt to load all agents after startup.
-
-    `current` counts the agents whose committed revision is ready for new instances, and `behind` counts the
-    others. `example` gives the problem of one agent that is not ready.
-    """
-
-    commit: str
-    current: int
-    behind: int
-    example: PairProblem | None
-
-
-RevisionEvent = (
-    RevisionPromoted
-    | PairProblem
-    | PairWithdrawn
-    | RefProblem
-    | RefRead
-    | CommitRead
-    | ListingProblem
-    | CacheWriteFailed
-    | InitialSyncDone
-)
-
-
-class EventReporter:
-    """Emits revision events, suppressing repeats of an unchanged status."""
-
-    def __init__(self, on_event: Callable[[RevisionEvent], None]) -> None:
-        self._on_event = on_event
+    def __init__(self) -> None:
         self._serving: dict[AgentName, str] = {}
         self._problems: dict[AgentName, str] = {}
-        self._listing_problems: frozenset[str] = frozenset()
-        self._ref_problem = ""
-        self._initial_sync_reported = False
-
-    def report_ref_problem(self, problem: str) -> None:
-        """Report a new or changed error in reading the Git ref. An empty `problem` reports recovery."""
-        if problem != self._ref_problem:
-            self._ref_problem = problem
-            self._on_event(RefProblem(problem))
-
-    def report_listing_problems(self, problems: Iterable[str], commit: str) -> None:
-        """Report the projects and namespaces whose list of agents is unreadable, omitting repeated errors."""
-        before, self._listing_problems = self._listing_problems, frozenset(problems)
-        for problem in sorted(self._listing_problems - before):
-            self._on_event(ListingProblem(problem, commit))
+        self._is_synced = False
 
     def report_pairs(self, pairs: Mapping[AgentName, PairView]) -> None:
-        """Report the agents whose served revision or problem changed."""
+        """Log the agents whose served revision or problem changed."""
         for agent, pair in pairs.items():
             status = pair.status
             if status.serving and status.serving != self._serving.get(agent):
                 self._serving[agent] = status.serving
-                self._on_event(RevisionPromoted(agent, status.serving, status.commit))
+                self._log(logging.INFO, "serving new revision", status, revision=status.serving)
             if not status.untried and status.problem != self._problems.get(agent, ""):
                 self._problems[agent] = status.problem
-                self._on_event(PairProblem(agent, status.problem, status.commit))
+                if status.problem:
+                    self._log(
+                        logging.WARNING, "cannot serve the committed revision", status, problem=status.problem
+                    )
+                else:
+                    self._log(logging.INFO, "agent recovered", status)
 
     def report_withdrawn(self, agents: Iterable[AgentName], commit: str) -> None:
-        """Report agents that were removed."""
+        """Log agents that were removed."""
         for agent in agents:
             self._serving.pop(agent, None)
             self._problems.pop(agent, None)
-            self._on_event(PairWithdrawn(agent, commit))
+            LOGGER.info("agent was removed", extra=asdict(agent) | {"commit": commit})
 
-    def report_initial_sync(self, pairs: Mapping[AgentName, PairView], commit: str) -> None:
-        """Report how many agents are ready after the first commit has been loaded. Do so only once."""
-        if self._initial_sync_reported or not commit:
+    def report_initial_sync(self, pairs: Sequence[PairStatus], commit: str) -> None:
+        """Log how many agents are ready after the first commit has been loaded. Do so only once."""
+        if self._is_synced or not commit:
             return
-        self._initial_sync_reported = True
-        behind = [pair.status for pair in pairs.values() if pair.status.problem]
-        first = min(behind, key=lambda status: astuple(status.agent), default=None)
-        example = PairProblem(first.agent, first.problem, commit) if first else None
-        self._on_event(InitialSyncDone(commit, len(pairs) - len(behind), len(behind), example))
+        self._is_synced = True
+        fields = {"commit": commit, "agents": len(pairs)}
+        if behind := [pair for pair in pairs if pair.problem]:
+            fields |= {"behind": len(behind), "problem": behind[0].problem, **asdict(behind[0].agent)}
+            LOGGER.warning(
+                "cannot serve the committed revision of some agents; one example is shown", extra=fields
+            )
+        elif pairs:
+            LOGGER.info("all agents are up to date", extra=fields)
+
+    def _log(self, level: int, message: str, status: PairStatus, **details: str) -> None:
+        fields = {**asdict(status.agent), **details, "commit": status.commit}
+        # At startup, a single summary replaces the lines for individual agents.
+        LOGGER.log(level if self._is_synced else logging.DEBUG, message, extra=fields)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-import threading
 import time
 from collections.abc import Callable, Hashable, Sequence
 from concurrent.futures import Future, wait
 from typing import Final
 
+from kagent_apply.background import run_in_thread
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.skills import Packages
@@ -64,14 +64,14 @@ class Downloads:
         running = [name for (name, _), job in self._jobs.items() if not job.done()]
         job = self._jobs.get((namespace, key))
         if job is None and running.count(namespace) < _MAX_DOWNLOADS_PER_NAMESPACE:
-            job = self._jobs[namespace, key] = Future()
-            # An executor's threads would keep the server from exiting during a download.
-            threading.Thread(target=_complete, args=(job, download), name="skills", daemon=True).start()
+            job = self._jobs[namespace, key] = run_in_thread(download, "skills")
             started = time.monotonic()
             wait([job], max(0, self._wait_left))
             self._wait_left -= time.monotonic() - started
         if job is not None:
             if job.done():
+                if error := job.exception():  # A bug that one source triggers must not fail the whole poll.
+                    raise RenderError(f"the download failed with `{type(error).__name__}`")
                 return job.result()
             self._awaited.add(job)
         raise SkillWithheldError("it is still being downloaded", "if this persists, check the skill's source")
@@ -80,10 +80,3 @@ class Downloads:
         """Forget the finished downloads that no revision waits for, so that a failed one is tried again."""
         self._jobs = {key: job for key, job in self._jobs.items() if job in self._awaited or not job.done()}
         self._awaited, self._wait_left = set(), self._max_wait
-
-
-def _complete(job: Future[Packages], download: Callable[[], Packages]) -> None:
-    try:
-        job.set_result(download())
-    except Exception as error:  # A bug that one source triggers must not fail the whole poll.
-        job.set_exception(RenderError(f"the download failed with `{type(error).__name__}`"))

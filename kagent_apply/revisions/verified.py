@@ -11,7 +11,7 @@ import hashlib
 import json
 import os
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -108,7 +108,11 @@ class RevisionCache:
 
     def load(self) -> Mapping[AgentName, ServedRevision]:
         """Load and verify all cached revisions, skipping invalid files."""
-        return dict(found for path in sorted(self._files()) if (found := _load_entry(path)) is not None)
+        return dict(
+            found
+            for path in sorted(self._directory.glob(f"*{_SUFFIX}"))
+            if (found := _load_entry(path)) is not None
+        )
 
     def save(self, agent: AgentName, served: ServedRevision) -> None:
         """Atomically replace an agent's cached revision. Raise OSError on failure."""
@@ -131,10 +135,6 @@ class RevisionCache:
 
     def _path(self, agent: AgentName) -> Path:
         return self._directory / (hashlib.sha256(_pair_name(agent).encode()).hexdigest() + _SUFFIX)
-
-    def _files(self) -> Iterator[Path]:
-        with contextlib.suppress(OSError):
-            yield from (path for path in self._directory.iterdir() if path.suffix == _SUFFIX)
 
 
 def _pair_name(agent: AgentName) -> str:

@@ -85,13 +85,12 @@ class CheckpointHandlers:
 
 
 def _checkpoint_message(checkpoint: Checkpoint) -> api.Checkpoint:
-    message = api.Checkpoint(
+    return api.Checkpoint(
         id=checkpoint.id,
         namespace=checkpoint.agent.namespace,
         agent_instance_id=checkpoint.instance,
         head_task_id=checkpoint.head_task_id,
         history_sequence=checkpoint.history_sequence,
         state=f"CHECKPOINT_STATE_{checkpoint.state.name}",
+        created_at=checkpoint.created_at,
     )
-    message.created_at.FromDatetime(checkpoint.created_at)
-    return message

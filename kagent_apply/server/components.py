@@ -17,6 +17,7 @@ from opentelemetry.trace import NoOpTracer
 from kagent_apply.backends.backend import Backend, DriverContext, Endpoint
 from kagent_apply.backends.driver import ActorDriver, DriverLookup, TemplateStore
 from kagent_apply.backends.registry import select_backend
+from kagent_apply.background import PeriodicJob
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.reader import TaskLimits
@@ -68,7 +69,7 @@ from kagent_render.common.net import Deadline
 if TYPE_CHECKING:
     from kagent_apply.controller.run import Controller
 
-    _Worker = Checkpoints | Controller | IdleDeleter
+    _Worker = Controller | PeriodicJob
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -126,7 +127,7 @@ def _build_components(
 ) -> Components:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     metrics = Metrics(__version__)
-    reporter = EventReporter(metrics, cluster=settings.cluster)
+    reporter = EventReporter(metrics)
     tracer = stack.enter_context(open_tracer(os.environ, __version__))
     access = open_access_control(settings, _LOGGER.warning)
     stack.callback(access.close)
@@ -174,14 +175,15 @@ def _build_components(
     checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)
     checkpoints = Checkpoints(operations, instrument_store(checkpoint_store, metrics, NoOpTracer()))
 
+    metrics.ref_read_at.set_function(lambda: index.read_at)
     metrics.registry.register(InstanceMetrics(store.counts))
     metrics.registry.register(OutdatedMetrics(store.count_revisions, revisions))
     metrics.registry.register(PairMetrics(revisions))
     metrics.registry.register(AuditMetrics(lambda: access.audit.lost if access.audit else 0))
 
-    workers: list[_Worker] = [checkpoints]
+    workers: list[_Worker] = [checkpoints.collector]
     if settings.delete_idle_after:
-        workers.append(IdleDeleter(operations, settings.delete_idle_after))
+        workers.append(IdleDeleter(operations, settings.delete_idle_after).job)
     cluster_checks = []
     if controller is not None:
         workers.append(controller)
@@ -326,7 +328,7 @@ def _open_index(
     if not settings.cluster:
         max_wait = None if backend.waits_for_revisions else _DOWNLOAD_WAIT_SECONDS
         reader, cache = open_commit_reader(settings, directory, max_wait), RevisionCache(directory / "served")
-        return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
+        return RevisionIndex(reader, _TemplatePreparer(drivers), cache), None
     from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
 
     controller = Controller(
@@ -336,7 +338,6 @@ def _open_index(
         store,
         drivers,
         driver if isinstance(driver, TemplateStore) else None,
-        reporter.on_revision,
         reporter.on_controller,
     )
     return controller.index, controller

@@ -22,7 +22,8 @@ from kagent_apply.controller import client as kubernetes
 from kagent_apply.controller.applied import ClusterSource
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.names import shorten_names
 from kagent_apply.revisions.reader import CommitSnapshot, RevisionSource
 from kagent_apply.server import components
 from kagent_apply.server.auth.access import open_access_control
@@ -32,7 +33,6 @@ from kagent_apply.server.auth.oidc import open_issuer
 from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import check_store
-from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.sources.git.errors import RefError
 
@@ -159,7 +159,8 @@ class _Doctor:
         except RefError as error:
             raise ConfigError(str(error), error.hint or (None if settings.cluster else hint)) from None
         yield from (Finding("failed", problem, hint) for problem in snapshot.listing_problems)
-        for name, entry in zip(_format_names(list(snapshot.pairs)), snapshot.pairs.values(), strict=True):
+        names = shorten_names(["/".join(astuple(agent)) for agent in snapshot.pairs])
+        for name, entry in zip(names, snapshot.pairs.values(), strict=True):
             if isinstance(source, ClusterSource) and (cause := source.skill_errors.get(entry.agent)):
                 yield Finding(
                     "failed",
@@ -198,8 +199,3 @@ def _require_writable(path: Path, flag: str) -> None:
         raise ConfigError(f"`{existing}` is not writable", f"change its owner, or change `{flag}`")
     if shutil.disk_usage(existing).free < _MIN_FREE_BYTES:
         raise ConfigError(f"the disk of `{existing}` is full", f"free some space, or change `{flag}`")
-
-
-def _format_names(agents: Sequence[AgentName]) -> list[str]:
-    references = [PairRef(*astuple(agent)) for agent in agents]
-    return list(map(AgentNames(references).format, references))

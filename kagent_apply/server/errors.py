@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Final
 
 import grpc
-from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.rpc import error_details_pb2, status_pb2
 
@@ -175,7 +175,6 @@ def _build_details(failure: RpcFailure) -> list[Message]:
     if failure.incident:
         details.append(error_details_pb2.RequestInfo(request_id=failure.incident))
     if failure.retry_after > 0:
-        delay = Duration()
-        delay.FromNanoseconds(int(failure.retry_after * 1e9))
+        delay = timedelta(seconds=failure.retry_after)
         details.append(error_details_pb2.RetryInfo(retry_delay=delay))
     return details

@@ -8,10 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final, TypeVar
 
-from google.protobuf.timestamp_pb2 import Timestamp
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
@@ -251,8 +249,8 @@ def instance_message(instance: Instance) -> AgentInstance:
         a2a_authority=instance.authority if status.state in _ADDRESSABLE_STATES else "",
         state=f"AGENT_INSTANCE_STATE_{status.state.name}",
         operation=f"AGENT_INSTANCE_OPERATION_{operation.name if operation else _NO_OPERATION}",
-        created_at=_to_timestamp(instance.created_at),
-        updated_at=_to_timestamp(instance.updated_at),
+        created_at=instance.created_at,
+        updated_at=instance.updated_at,
         labels=dict(instance.labels),
     )
     if status.failure is not None:
@@ -268,7 +266,7 @@ def share_message(share: Share) -> AgentInstanceShare:
         agent_instance_id=share.instance,
         creator=share.creator,
         permission=f"AGENT_INSTANCE_SHARE_PERMISSION_{share.permission.name}",
-        created_at=_to_timestamp(share.created_at),
+        created_at=share.created_at,
     )
 
 
@@ -276,9 +274,3 @@ def paginate(found: Sequence[Item], limit: int) -> tuple[Sequence[Item], PageRes
     """Return the first `limit` items, with a next page token if `found` has more than that."""
     items = found[:limit]
     return items, PageResponse(next_page_token=encode_page_token(items[-1].id) if len(found) > limit else "")
-
-
-def _to_timestamp(moment: datetime) -> Timestamp:
-    stamp = Timestamp()
-    stamp.FromDatetime(moment)
-    return stamp

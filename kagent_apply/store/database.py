@@ -129,11 +129,6 @@ class Batcher(Generic[WorkT]):
         self._waiting: deque[BatchItem[WorkT]] = deque()
         self._has_leader = False
 
-    @property
-    def waiting(self) -> int:
-        """The number of items queued for later batches."""
-        return len(self._waiting)
-
     def run(self, work: WorkT) -> Any:
         """Queue `work`, wait for its batch, and return its result or raise its error."""
         item = BatchItem(work)

@@ -127,7 +127,8 @@ def _engine(url: URL, response_timeout: float) -> Engine:
         pool_size=_POOL_SIZE,
         pool_timeout=10,
     )
-    return set_response_timeout(engine, response_timeout)
+    event.listen(engine, "do_connect", partial(_connect, response_timeout))
+    return engine
 
 
 def _migrate_under_lock(connection: Connection) -> None:
@@ -185,12 +186,6 @@ def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[An
     except StopIteration as end:
         result: T = end.value
         return result
-
-
-def set_response_timeout(engine: Engine, seconds: float) -> Engine:
-    """Make the engine's connections time out after `seconds` without a response."""
-    event.listen(engine, "do_connect", partial(_connect, seconds))
-    return engine
 
 
 def _connect(seconds: float, _dialect: Any, _record: Any, args: Any, kwargs: Any) -> TimeoutConnection:

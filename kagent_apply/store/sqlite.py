@@ -59,11 +59,6 @@ class GroupCommit:
         self._in_use = threading.Lock()
         self._batcher: Batcher[Work[Any]] = Batcher(self._commit_if_open, _MAX_BATCH_SIZE)
 
-    @property
-    def waiting(self) -> int:
-        """The number of writes queued for later commits."""
-        return self._batcher.waiting
-
     def run(self, work: Work[T]) -> T:
         """Run a write and return its result once it is committed."""
         return cast("T", self._batcher.run(work))

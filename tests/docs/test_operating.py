@@ -18,7 +18,7 @@ from kagent_apply.model.instance import InstanceName, Operation
 from kagent_apply.server.settings import ConfigFile, load_settings
 from kagent_apply.server.telemetry import probes
 from kagent_apply.server.telemetry.events import EventReporter
-from kagent_apply.server.telemetry.logs import LogFormat, logging_to
+from kagent_apply.server.telemetry.logs import logging_to
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker
 from kagent_apply.server.telemetry.tracing import continue_trace
 from tests.apply.server.telemetry.scraping import new_metrics
@@ -105,7 +105,7 @@ def test_log_example() -> None:
         PhaseResult(fields["outcome"]),
         problem=fields["problem"],
     )
-    with logging_to(stream, "info", LogFormat.JSON), continue_trace(headers):
+    with logging_to(stream, "info", "json"), continue_trace(headers):
         EventReporter(new_metrics()).on_operation(event)
     written = stream.getvalue()
     assert re.sub('"time":"[^"]*"', "", written) == re.sub('"time":"[^"]*"', "", block.text)

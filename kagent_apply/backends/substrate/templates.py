@@ -29,7 +29,7 @@ from kagent_apply.backends.substrate.calls import (
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, GoldenSnapshotError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
@@ -88,7 +88,7 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
 @lru_cache(_CACHED_TEMPLATES)
 def _parse_template(manifest: bytes, atespace: str, name: str) -> ateapi_v1_pb2.ActorTemplate:
     try:
-        template = read_template(_read_document(manifest, name).get("spec", {}))
+        template = read_template(_read_spec(manifest))
     except MalformedError as error:
         _reject_template(name, str(error))
     if (template.metadata.atespace, template.metadata.name) != (atespace, name):
@@ -109,21 +109,14 @@ def committed_rules(
         raise DriverRejectedError(message, _RENDER_HINT) from None
 
 
-def _read_document(manifest: bytes, name: str) -> Mapping[str, Any]:
-    """Parse the manifest of the ActorTemplate `name`. Raise DriverRejectedError if it is invalid."""
-    try:
-        documents = read_yaml(manifest)
-    except YAMLInvalidError:
-        _reject_template(name, "it is not valid YAML")
-    if len(documents) != 1 or not isinstance(documents[0].value, dict):
-        _reject_template(name, "expected exactly one YAML mapping")
-    value: Mapping[str, Any] = documents[0].value
-    return value
+def _read_spec(manifest: bytes) -> Any:
+    """Return the `spec` of a manifest, which was verified against its lock when the revision was loaded."""
+    return read_yaml(manifest)[0].value["spec"]
 
 
 def storage_layout(member: PreparedMember) -> object:
     """Return the volumes, mounts and snapshot location of a sandbox's ActorTemplate, for comparison."""
-    spec = _read_document(member.manifest, member.actor_template)["spec"]
+    spec = _read_spec(member.manifest)
     location = spec.get("snapshotConfig", {}).get("storageLocation", "").rstrip("/")
     return spec.get("volumes"), spec["containers"][0].get("volumeMounts"), location
 

@@ -50,7 +50,6 @@ _TOKEN: Final = re.compile(rf"[!-~]{{{MIN_TOKEN_CHARS},}}")
 LOCAL_CALLER: Final = Caller("local", (), "local")
 """The identity of every caller when no authentication method is configured."""
 
-_LOCAL_SCHEMES: Final = ("unix:", "unix-abstract:")
 _PEER: Final = re.compile(r"ipv[46]:(?:\[(?P<bracketed>.+)\]|(?P<plain>[^\[\]]+)):[0-9]+")
 
 
@@ -278,8 +277,6 @@ class LoopbackAuth:
 
 
 def is_local_peer(peer: str) -> bool:
-    """Return whether a gRPC peer string is a loopback address or a Unix socket."""
-    if peer.startswith(_LOCAL_SCHEMES):
-        return True
+    """Return whether a gRPC peer string is a loopback address."""
     found = _PEER.fullmatch(peer.replace("%5B", "[").replace("%5D", "]"))
     return found is not None and is_loopback_host(found["bracketed"] or found["plain"])

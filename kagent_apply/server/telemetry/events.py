@@ -1,9 +1,9 @@
-"""Write logs and metrics for RPCs, tasks, instance operations, Git polls and the Kubernetes controller."""
+"""Write logs and metrics for RPCs, tasks, instance operations and the Kubernetes controller."""
 
 from __future__ import annotations
 
 import logging
-import time
+from dataclasses import asdict
 from typing import Final
 
 from a2a.types.a2a_pb2 import TASK_STATE_FAILED, TASK_STATE_REJECTED, Task, TaskState
@@ -11,8 +11,7 @@ from google.protobuf.struct_pb2 import Value
 
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.model.instance import AgentName, Instance
-from kagent_apply.revisions import status as revisions
+from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.logs import Deduplicator
 from kagent_apply.server.telemetry.metrics import Metrics
@@ -37,7 +36,6 @@ _NORMAL_OUTCOMES: Final = {
 _RPC_LOG: Final = logging.getLogger("kagent_apply.rpc")
 _TASK_LOG: Final = logging.getLogger("kagent_apply.tasks")
 _OPERATION_LOG: Final = logging.getLogger("kagent_apply.instances")
-_REVISION_LOG: Final = logging.getLogger("kagent_apply.revisions")
 _CLUSTER_LOG: Final = logging.getLogger("kagent_apply.cluster")
 
 
@@ -47,12 +45,9 @@ class EventReporter:
     A repeated warning about an operation or a Kubernetes object is logged at debug level instead.
     """
 
-    def __init__(self, metrics: Metrics, *, cluster: bool = False) -> None:
-        self._source = "the cluster" if cluster else "the Git ref"
-        self._cluster = cluster
+    def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
         self._deduplicator = Deduplicator()
-        self._synced = False
 
     def on_rpc(self, record: RpcRecord) -> None:
         """Log a completed RPC. Only internal errors and operators' actions are above debug level."""
@@ -76,7 +71,7 @@ class EventReporter:
         if not path:  # A task's usage includes that of its Dedicated agents.
             for model, counts in read_usage(task.metadata).models.items():
                 self._metrics.record_tokens(instance.agent, model, counts)
-        fields = _pair_fields(instance.agent) | {"instance": instance.id, "member": path, "task": task.id}
+        fields = asdict(instance.agent) | {"instance": instance.id, "member": path, "task": task.id}
         for notice in task.metadata.fields.get(NOTICES_KEY, Value()).list_value.values:
             _TASK_LOG.info("task notice", extra=fields | {"notice": notice.string_value})
         for server in task.metadata.fields.get(DRIFT_KEY, Value()).list_value.values:
@@ -118,66 +113,6 @@ class EventReporter:
             fields["problem"] = event.problem
         _OPERATION_LOG.log(level, _NORMAL_OUTCOMES.get(event.outcome, "operation failed"), extra=fields)
 
-    def on_revision(self, event: revisions.RevisionEvent) -> None:
-        """Log or record a result of polling Git, such as a new commit, a new revision or a read error."""
-        log = _REVISION_LOG
-        match event:
-            case revisions.RevisionPromoted() | revisions.PairProblem():
-                self._log_pair(event)
-            case revisions.PairWithdrawn(agent, commit):
-                log.info("agent was removed", extra=_pair_fields(agent) | {"commit": commit})
-            case revisions.RefProblem(""):
-                log.info("%s is readable again", self._source)
-            case revisions.RefProblem(problem):
-                log.warning("cannot read %s; will retry", self._source, extra={"problem": problem})
-            case revisions.RefRead():
-                self._metrics.record_ref_read(time.time())
-            case revisions.CommitRead(_, pairs) if self._cluster:
-                log.info("loaded the applied revisions", extra={"agents": pairs})
-            case revisions.CommitRead(commit, 0):
-                hint = (
-                    "render for a target that `kagent-apply` runs, and commit the output; check that"
-                    " the server's `--ref` and `--path` name that branch and the project's directory"
-                )
-                log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
-            case revisions.CommitRead(commit, pairs):
-                log.info("loaded commit", extra={"commit": commit, "agents": pairs})
-            case revisions.ListingProblem(problem, commit):
-                log.warning(
-                    "cannot load some agents in the commit", extra={"problem": problem, "commit": commit}
-                )
-            case revisions.InitialSyncDone():
-                self._log_initial_sync(event)
-            case revisions.CacheWriteFailed(problem):
-                log.warning("cannot update the revision cache", extra={"problem": problem})
-
-    def _log_pair(self, event: revisions.RevisionPromoted | revisions.PairProblem) -> None:
-        level, fields = logging.INFO, _pair_fields(event.agent)
-        if isinstance(event, revisions.RevisionPromoted):
-            message, fields["revision"] = "serving new revision", event.revision
-        elif event.problem:
-            level = logging.WARNING
-            message, fields["problem"] = "cannot serve the committed revision", event.problem
-        else:
-            message = "agent recovered"
-        fields["commit"] = event.commit
-        # At startup, a single summary replaces the lines for individual pairs.
-        _REVISION_LOG.log(level if self._synced else logging.DEBUG, message, extra=fields)
-
-    def _log_initial_sync(self, event: revisions.InitialSyncDone) -> None:
-        self._synced = True
-        if not event.current and not event.behind:
-            return
-        fields: dict[str, object] = {"commit": event.commit, "agents": event.current + event.behind}
-        if event.example is None:
-            _REVISION_LOG.info("all agents are up to date", extra=fields)
-        else:
-            fields |= {"behind": event.behind, "problem": event.example.problem}
-            fields |= _pair_fields(event.example.agent)
-            _REVISION_LOG.warning(
-                "cannot serve the committed revision of some agents; one example is shown", extra=fields
-            )
-
     def on_controller(self, event: ControllerEvent) -> None:
         """Count and log an event from the Kubernetes controller, such as a deletion."""
         self._metrics.record_cluster_event(event.kind)
@@ -189,7 +124,3 @@ class EventReporter:
         fields = {"kind": event.kind, "detail": event.message}
         fields |= {key: value for key, value in optional.items() if value}
         _CLUSTER_LOG.log(logging.DEBUG if problem and not is_new else level, message, extra=fields)
-
-
-def _pair_fields(agent: AgentName) -> dict[str, object]:
-    return {"namespace": agent.namespace, "harness": agent.harness, "agent_template": agent.agent_template}

@@ -17,10 +17,9 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from enum import StrEnum
 from functools import partial
 from types import TracebackType
-from typing import IO, Any, Final
+from typing import IO, Any, Final, Literal
 
 from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
 
@@ -56,19 +55,15 @@ REPEAT_AFTER_SECONDS: Final = 3600.0
 _MAX_SUBJECTS: Final = 2048
 
 
-class LogFormat(StrEnum):
-    """The values of `--log-format`. `auto` selects text on a terminal and JSON otherwise."""
-
-    AUTO = "auto"
-    JSON = "json"
-    TEXT = "text"
+LogFormat = Literal["auto", "json", "text"]
+"""The values of `--log-format`. `auto` selects text on a terminal and JSON otherwise."""
 
 
 @contextmanager
 def logging_to(stream: IO[str], level: str, style: LogFormat) -> Iterator[None]:
     """Send logs to `stream` during the block. Libraries log only warnings and errors."""
     handler = _Handler(stream)
-    is_text = style is LogFormat.TEXT or is_interactive(stream, style)
+    is_text = style == "text" or is_interactive(stream, style)
     handler.setFormatter(TextFormatter() if is_text else JsonFormatter())
     handler.addFilter(_LibraryRepeatFilter())
     root, app = logging.getLogger(), logging.getLogger(APP_LOGGER)
@@ -105,7 +100,7 @@ def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
 
 def is_interactive(stream: IO[str], style: LogFormat) -> bool:
     """Return whether logs are shown as text on a terminal."""
-    return stream.isatty() and style is not LogFormat.JSON
+    return stream.isatty() and style != "json"
 
 
 class JsonFormatter(logging.Formatter):

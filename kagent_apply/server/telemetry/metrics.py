@@ -23,6 +23,7 @@ from prometheus_client import (
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from kagent_apply.background import run_in_thread
 from kagent_apply.model.instance import AgentName, State
 from kagent_apply.revisions.status import PairStatus, Revisions
 
@@ -112,7 +113,7 @@ class Metrics:
         self._steps_ended = self._counter("operation_steps", "Completed steps.", kind, "step", "outcome")
         self._takeovers = self._counter("leases_taken_over", "Operations taken over from another process.")
         self._cluster = self._counter("cluster_events", "Controller events, by kind.", "kind")
-        self._ref_read_at = self._gauge(
+        self.ref_read_at = self._gauge(
             "ref_read_timestamp_seconds",
             "Unix time of the last successful Git poll, or 0 if there was none.",
         )
@@ -173,10 +174,6 @@ class Metrics:
         """Count an operation that was taken over from another process."""
         self._takeovers.inc()
 
-    def record_ref_read(self, at: float) -> None:
-        """Record the Unix time of a successful Git poll."""
-        self._ref_read_at.set(at)
-
     def record_cluster_event(self, kind: str) -> None:
         """Count an event from the Kubernetes controller, such as a status update or a failed watch."""
         self._cluster.labels(kind).inc()
@@ -229,18 +226,8 @@ class _StoreMetrics(Collector, ABC, Generic[_Key]):
         with self._lock:
             now = self._clock()
             if self._query is None or (self._query.done() and now - self._queried_at >= COUNT_CACHE_SECONDS):
-                self._query, self._queried_at = Future(), now
-                thread = threading.Thread(
-                    target=self._run_query, args=(self._query,), name="counts", daemon=True
-                )
-                thread.start()
+                self._query, self._queried_at = run_in_thread(self._count, "counts"), now
             return self._query
-
-    def _run_query(self, future: Future[Mapping[_Key, int]]) -> None:
-        try:
-            future.set_result(self._count())
-        except Exception as error:
-            future.set_exception(error)
 
 
 class InstanceMetrics(_StoreMetrics[State]):
@@ -292,9 +279,11 @@ class PairMetrics(Collector):
         pairs = self.revisions.pairs()
         yield _collect_pair_states(pairs)
         yield from _collect_pair_problems([pair for pair in pairs if pair.problem])
-        ref = GaugeMetricFamily(f"{PREFIX}_ref_problem", "1 if the last Git poll failed.")
-        ref.add_metric([], float(bool(self.revisions.problem())))
-        yield ref
+        yield GaugeMetricFamily(
+            f"{PREFIX}_ref_problem",
+            "1 if the last Git poll failed.",
+            value=float(bool(self.revisions.problem())),
+        )
 
 
 def pair_state(pair: PairStatus) -> str:
@@ -323,11 +312,11 @@ def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
     for pair in pairs[:MAX_PAIR_SERIES]:
         family.add_metric([pair.agent.namespace, pair.agent.harness, pair.agent.agent_template], 1)
     yield family
-    omitted = GaugeMetricFamily(
-        f"{PREFIX}_agent_problems_left_out", "Agents with a problem, left out to limit the number of series."
+    yield GaugeMetricFamily(
+        f"{PREFIX}_agent_problems_left_out",
+        "Agents with a problem, left out to limit the number of series.",
+        value=max(0, len(pairs) - MAX_PAIR_SERIES),
     )
-    omitted.add_metric([], max(0, len(pairs) - MAX_PAIR_SERIES))
-    yield omitted
 
 
 @dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.

@@ -19,6 +19,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
+from kagent_apply.background import run_in_thread
 from kagent_apply.server.telemetry.logs import Deduplicator, redact_text
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -94,11 +95,9 @@ class ReadinessChecker:
         with self._lock:
             future = self._pending.get(check.name)
             if future is None or future.done():
-                future = self._pending[check.name] = Future()
-                thread = threading.Thread(
-                    target=_run_check, args=(future, check), name=f"check-{check.name}", daemon=True
+                future = self._pending[check.name] = run_in_thread(
+                    lambda: _run_check(check), f"check-{check.name}"
                 )
-                thread.start()
             return future
 
     def _wait(self, future: Future[str], deadline: float) -> str:
@@ -108,13 +107,13 @@ class ReadinessChecker:
             return f"timed out after {self.timeout:g} s"
 
 
-def _run_check(future: Future[str], check: ReadinessCheck) -> None:
+def _run_check(check: ReadinessCheck) -> str:
     try:
-        future.set_result(redact_text(check.run()))
+        return redact_text(check.run())
     except Exception as error:
         # Probes are unauthenticated, so report only the exception's type.
         _LOGGER.debug("readiness check raised an exception", extra={"check": check.name}, exc_info=True)
-        future.set_result(f"the check failed with `{type(error).__name__}`")
+        return f"the check failed with `{type(error).__name__}`"
 
 
 def probe_app(registry: CollectorRegistry, checks: ReadinessChecker) -> Starlette:

@@ -111,6 +111,9 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
         for reason in ("outdated", "removed"):
             sample = f'kagent_apply_outdated_instances{{reason="{reason}"}} 1.0'
             until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
+        metrics = get_probe(service.probes, "/metrics")[1]
+        read_at = metrics.partition("\nkagent_apply_ref_read_timestamp_seconds ")[2].split()[0]
+        assert float(read_at) > 1_700_000_000
 
         for command in ("get", "suspend", "update", "delete"):
             assert "NOT_FOUND" in service.call("other", command, outdated).err

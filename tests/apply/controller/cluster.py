@@ -137,7 +137,6 @@ class Replica:
             ),
             cast("Any", lambda _target: self.substrate),
             self.templates,
-            lambda _event: None,
             self.events.append,
         )
 

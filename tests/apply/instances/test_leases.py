@@ -310,11 +310,3 @@ def test_unexpected_exception_is_reported_as_internal() -> None:
     scenario.driver.hook = no_hook
     scenario.settle()
     scenario.assert_consistent()
-
-
-@pytest.mark.parametrize(
-    "limits", [{"rpc_timeout": 0.0}, {"rpc_timeout": 11.0}, {"lease_seconds": 5.0}, {"workers": 0}], ids=str
-)
-def test_rejects_invalid_limits(limits: dict[str, float]) -> None:
-    with pytest.raises(ValueError, match="must be"):
-        OperationLimits(**limits)  # type: ignore[arg-type]

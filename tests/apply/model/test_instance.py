@@ -52,8 +52,3 @@ def test_repr_hides_token() -> None:
 )
 def test_malformed_token_has_no_digest(presented: str) -> None:
     assert share_digest(presented) is None
-
-
-def test_rejects_short_random_data() -> None:
-    with pytest.raises(ValueError, match="31 bytes instead of 32"):
-        new_share_token(lambda length: b"\7" * (length - 1))

@@ -15,7 +15,6 @@ from kagent_apply.model.instance import (
     FailureReason,
     LifecycleStatus,
     Operation,
-    Reservation,
     State,
     admits_messages,
 )
@@ -28,10 +27,10 @@ from kagent_apply.model.lifecycle import (
     Rejected,
     abandon,
     begin,
-    begin_creation,
     fail,
     finish,
     issue,
+    repeat_creation,
 )
 
 AGENT = AgentName("payments", "python", "triage")
@@ -56,7 +55,7 @@ STATUSES = {
 
 TABLE = """
                           | create again        | suspend   | resume    | delete    | checkpoint
-none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
+none                      | -                   | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
 creating                  | joined              | ABORTED   | ABORTED   | ABORTED   | ABORTED
 ready                     | alreadydone         | claimed   | ABORTED   | claimed   | claimed
 ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED   | ABORTED
@@ -74,13 +73,14 @@ CASES = [
     pytest.param(row[0], operation, expected, id=f"{operation.name} of {row[0]}")
     for row in ROWS[1:]
     for operation, expected in zip(Operation, [*row[1:], row[-1]], strict=True)  # UPDATE is like CHECKPOINT
+    if expected != "-"
 ]
 
 
-def _request(operation: Operation, current: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
+def _request(operation: Operation, current: LifecycleStatus | None) -> Outcome:
     if operation is Operation.CREATE:
-        reserved = Reservation(AGENT, current) if current else None
-        return begin_creation(AGENT, reserved, prepared=prepared)
+        assert current is not None
+        return repeat_creation(current, same_agent=True)
     return begin(operation, current)
 
 
@@ -126,21 +126,9 @@ def test_delete_preempts_stalled_operation(
 def test_request_id_cannot_be_reused_for_another_agent(status: str) -> None:
     current = STATUSES[status]
     assert current is not None
-    outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, current), prepared=True)
+    outcome = repeat_creation(current, same_agent=False)
     assert isinstance(outcome, Rejected)
     assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED)
-
-
-@pytest.mark.parametrize("status", STATUSES)
-def test_only_new_instance_requires_revision(status: str) -> None:
-    with_it, without = (
-        _request(Operation.CREATE, STATUSES[status], prepared=current_status)
-        for current_status in (True, False)
-    )
-    if status == "none":
-        assert _outcome_name(without) == "FAILED_PRECONDITION"
-    else:
-        assert without == with_it
 
 
 REJECTIONS = [

@@ -14,23 +14,23 @@ from kagent_apply.model.instance import (
     FailureReason,
     LifecycleStatus,
     Operation,
-    Reservation,
     State,
     admits_messages,
 )
 from kagent_apply.model.lifecycle import (
     END_STATES,
     FAILURE_REASONS,
+    INITIAL_STATUS,
     ChangeOperation,
     Claimed,
     Joined,
     Rejected,
     abandon,
     begin,
-    begin_creation,
     fail,
     finish,
     issue,
+    repeat_creation,
 )
 
 AGENT = AgentName("payments", "python", "triage")
@@ -68,20 +68,19 @@ class LifecycleMachine(RuleBasedStateMachine):
         self.model_state = "none"
         self.open: ModelOperation | None = None
 
-    @initialize(prepared=st.booleans())
-    def create(self, prepared: bool) -> None:
-        current = Reservation(AGENT, self.stored) if self.stored else None
-        outcome = begin_creation(AGENT, current, prepared=prepared)
-        if self.model_state == "none" and self.open is None:
-            assert isinstance(outcome, Claimed) == prepared
-        else:
-            assert not isinstance(outcome, Claimed), "a second instance"
+    @initialize()
+    def create(self) -> None:
+        if self.stored is None:
+            self._take(Operation.CREATE, Claimed(INITIAL_STATUS))
+            return
+        outcome = repeat_creation(self.stored, same_agent=True)
+        assert not isinstance(outcome, Claimed), "a second instance"
         self._take(Operation.CREATE, outcome)
 
     @rule(operation=OPERATIONS)
     def request(self, operation: Operation) -> None:
         if operation is Operation.CREATE:
-            self.create(prepared=True)
+            self.create()
         else:
             self.change(operation)
 

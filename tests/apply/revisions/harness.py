@@ -12,7 +12,7 @@ from pathlib import Path
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.reader import CommitReader
-from kagent_apply.revisions.status import NotServed, RefRead, RevisionEvent
+from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
@@ -145,26 +145,16 @@ class Clock:
 
 @dataclass
 class IndexHarness:
-    """A revision index that records its events and counts its polls. `restart` reuses the cache."""
+    """A revision index with a fake Substrate and clock. `restart` reuses the cache."""
 
     repository: Repository
     cache: Path
     substrate: Substrate = field(default_factory=Substrate)
     clock: Clock = field(default_factory=Clock)
-    events: list[RevisionEvent] = field(default_factory=list)
-    reads: int = 0
 
     def __post_init__(self) -> None:
         cache = RevisionCache(self.cache)
-        self.index = RevisionIndex(
-            CommitReader(self.repository), self.substrate, cache, self._note, clock=self.clock
-        )
-
-    def _note(self, event: RevisionEvent) -> None:
-        if isinstance(event, RefRead):
-            self.reads += 1
-        else:
-            self.events.append(event)
+        self.index = RevisionIndex(CommitReader(self.repository), self.substrate, cache, clock=self.clock)
 
     def refresh(self) -> IndexHarness:
         self.index.refresh()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -12,13 +13,7 @@ import pytest
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions import reader
 from kagent_apply.revisions.status import (
-    CacheWriteFailed,
-    CommitRead,
-    InitialSyncDone,
     NotServed,
-    PairProblem,
-    PairWithdrawn,
-    RevisionPromoted,
 )
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.pipeline.revision import InvalidRevisionError
@@ -99,13 +94,13 @@ def test_tampered_cache_is_ignored(tamper: Callable[[Path], None], tmp_path: Pat
     assert IndexHarness(upstream, tmp_path).serving(edition(1)) == NONE
 
 
-def test_unwritable_cache_does_not_prevent_serving(tmp_path: Path) -> None:
+def test_unwritable_cache_does_not_prevent_serving(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     (tmp_path / "cache").write_text("a file")
     running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(edition(1)) == EVERY
-    assert sum(isinstance(event, CacheWriteFailed) for event in running.events) == len(PAIRS)
+    assert caplog.messages.count("cannot update the revision cache") == len(PAIRS)
 
 
 def test_partial_cache_write_is_ignored(tmp_path: Path) -> None:
@@ -201,42 +196,63 @@ def test_label_change_applies_without_new_revision(tmp_path: Path) -> None:
         )
 
 
-def test_each_change_emits_one_event(tmp_path: Path) -> None:
-    upstream = MemoryRepository()
-    first = upstream.commit(edition(1))
+def _take_log(caplog: pytest.LogCaptureFixture, commit: str | None) -> list[str]:
+    """Return and clear the log's lines, which must all name `commit`."""
+    assert {vars(record).get("commit") for record in caplog.records} == {commit}
+    lines = [f"{record.levelname} {record.message}" for record in caplog.records]
+    caplog.clear()
+    return lines
+
+
+def test_each_change_is_logged_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG, "kagent_apply")
+    upstream, loaded = MemoryRepository(), "INFO loaded commit"
+    commit = upstream.commit(edition(1))
     running = IndexHarness(upstream, tmp_path / "cache").refresh().refresh()
-    served = {RevisionPromoted(agent(name), revision(name, edition(1)), first) for name in PAIRS}
-    assert running.events[0] == CommitRead(first, 3)
-    assert (set(running.events[1:-1]), len(running.events)) == (served, 5)
-    assert running.events[-1] == InitialSyncDone(first, 3, 0, None)
-    running.events.clear()
-    second = upstream.commit({**edition(1), **BROKEN})
+    served = {vars(record)["revision"] for record in caplog.records[1:-1]}
+    assert served == {revision(name, edition(1)) for name in PAIRS}
+    assert _take_log(caplog, commit) == [
+        loaded,
+        *["DEBUG serving new revision"] * 3,
+        "INFO all agents are up to date",
+    ]
+    commit = upstream.commit({**edition(1), **BROKEN})
+    running.refresh().refresh()
+    assert vars(caplog.records[1])["agent_template"] == "incident-researcher"
+    assert vars(caplog.records[1])["problem"] == running.problem("researcher")
+    assert _take_log(caplog, commit) == [loaded, "WARNING cannot serve the committed revision"]
+    commit = upstream.commit(edition(1))
     running.refresh()
+    assert _take_log(caplog, commit) == [loaded, "INFO agent recovered"]
+    commit = upstream.commit(edition(2))
     running.refresh()
-    (read, message) = running.events
-    assert read == CommitRead(second, 3)
-    assert isinstance(message, PairProblem)
-    assert message.agent == agent("researcher")
-    running.events.clear()
-    third = upstream.commit(edition(1))
+    assert _take_log(caplog, commit) == [loaded, *["INFO serving new revision"] * 3]
+    commit = upstream.commit({f"{OUTPUT}/x": b""})
     running.refresh()
-    assert running.events == [CommitRead(third, 3), PairProblem(agent("researcher"), "", third)]
-    running.events.clear()
-    last = upstream.commit({f"{OUTPUT}/x": b""})
-    running.refresh()
-    assert set(running.events[1:]) == {PairWithdrawn(agent(name), last) for name in PAIRS}
+    assert _take_log(caplog, commit) == [
+        "WARNING the commit has no agents to serve",
+        *["INFO agent was removed"] * 3,
+    ]
+    for offline in (True, False):
+        upstream.offline = offline
+        running.refresh().refresh()
+    assert _take_log(caplog, None) == [
+        "WARNING cannot read the Git ref; will retry",
+        "INFO the Git ref is readable again",
+    ]
 
 
-def test_each_successful_poll_emits_event(tmp_path: Path) -> None:
+def test_each_successful_poll_records_its_time(tmp_path: Path) -> None:
     upstream = MemoryRepository()
-    running = IndexHarness(upstream, tmp_path / "cache").refresh()
-    assert (running.reads, running.index.is_loaded) == (0, False)
+    index = IndexHarness(upstream, tmp_path).refresh().index
+    assert (index.read_at, index.is_loaded) == (0, False)
     upstream.commit(edition(1))
-    assert running.refresh().refresh().reads == 2
-    upstream.offline = True
-    assert (running.refresh().reads, running.index.is_loaded) == (2, True)
-    restarted = running.restart().refresh()
-    assert (restarted.reads, restarted.index.is_loaded) == (0, True)  # Loaded from the cache.
+    for offline in (False, False, True):
+        upstream.offline, index.read_at = offline, 0
+        index.refresh()
+        assert (index.read_at == 0, index.is_loaded) == (offline, True)
+    restarted = IndexHarness(upstream, tmp_path).refresh().index
+    assert (restarted.read_at, restarted.is_loaded) == (0, True)  # Loaded from the cache.
 
 
 def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -257,11 +273,10 @@ def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pyt
     assert set(parsed) == {"incident-reviewer"}
 
 
-def test_initial_sync_summarizes_failing_pairs(tmp_path: Path) -> None:
+def test_initial_sync_summarizes_failing_pairs(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     upstream = MemoryRepository()
     first = upstream.commit({**edition(1), **BROKEN})
-    running = IndexHarness(upstream, tmp_path / "cache").refresh().refresh()
-    (tried,) = (event for event in running.events if isinstance(event, InitialSyncDone))
-    assert (tried.commit, tried.current, tried.behind) == (first, 2, 1)
-    assert tried.example is not None
-    assert tried.example.agent == agent("researcher")
+    IndexHarness(upstream, tmp_path / "cache").refresh().refresh()
+    (summary,) = (vars(record) for record in caplog.records if record.levelno == logging.WARNING)
+    assert (summary["commit"], summary["agents"], summary["behind"]) == (first, 3, 1)
+    assert summary["agent_template"] == "incident-researcher"

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from kagent_apply.revisions.index import open_repository
-from kagent_apply.revisions.status import ListingProblem
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, directory, edition, local, lock_of
 from tests.artifacts.git.repositories import git
@@ -247,7 +246,7 @@ def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
     assert "corrupt" in running.index.problem()
 
 
-def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
+def test_tree_bomb_hits_directory_limit(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     running = local(upstream, tmp_path / "cache").refresh()
@@ -261,7 +260,11 @@ def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
     created = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
     upstream.git("update-ref", "refs/heads/main", created)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert ListingProblem("the commit has more than 200,000 directories", created) in running.events
+    warning = vars(caplog.records[-1])
+    assert (warning["problem"], warning["commit"]) == (
+        "the commit has more than 200,000 directories",
+        created,
+    )
 
 
 def test_follows_force_push(tmp_path: Path) -> None:

@@ -197,14 +197,14 @@ def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> No
     upstream = MemoryRepository()
     upstream.commit(edition(1))
 
-    def on_event(event: object) -> None:
+    def on_update() -> None:
         answers = [index.serving(agent(name)) for name in PAIRS]
         found = {answer.revision for answer in answers if isinstance(answer, PreparedRevision)}
         for number, name in enumerate(served, 1):
             if found == {revision(pair, edition(number)) for pair in PAIRS}:
                 served[name].set()
 
-    index = RevisionIndex(CommitReader(upstream), Slow(), RevisionCache(tmp_path), on_event)
+    index = RevisionIndex(CommitReader(upstream), Slow(), RevisionCache(tmp_path), on_update)
     loader = threading.Thread(target=index.run, args=(3600.0,))
     loader.start()
     try:

@@ -149,7 +149,10 @@ def test_reports_deleted_ref(tmp_path: Path) -> None:
         assert running.index.problem() == f"`main` of `{server.url}/r` does not exist"
 
 
-def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> None:
+def test_uses_git_credential_helper_without_leaking_secrets(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("DEBUG", "kagent_apply")
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream, login=LOGIN) as server:
@@ -160,7 +163,8 @@ def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> N
         helper(tmp_path, answering(LOGIN))
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         assert running.index.problem() == ""
-        assert "secret" not in repr(running.events)
+        assert caplog.records
+        assert "secret" not in repr(list(map(vars, caplog.records)))
 
 
 def test_rejects_oversized_repository(tmp_path: Path) -> None:

@@ -28,7 +28,7 @@ class BlockedBatcher:
             others = []
             for number in range(1, self._others + 1):
                 others.append(pool.submit(batches.run, number))
-                while batches.waiting < number:
+                while len(batches._waiting) < number:
                     threading.Event().wait(0.001)
             self._begun.clear()
         return [first, *others]

@@ -73,7 +73,7 @@ def run_as_batch(database: SQLiteDatabase, works: list[Work[int]]) -> list[Futur
         others = []
         for work in works:
             others.append(pool.submit(database.write, work))
-            while database.commits.waiting < len(others):
+            while len(database.commits._batcher._waiting) < len(others):
                 threading.Event().wait(0.001)
         may_end.set()
     return [first, *others]

@@ -35,14 +35,7 @@ __all__ = ["v1"]
 KEY = ("team", TEMPLATE)
 
 
-UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
-    "no YAML": (b"a: [", "it is not valid YAML"),
-    "empty": (b"", "expected exactly one"),
-    "two documents": (
-        (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
-        "expected exactly one",
-    ),
-    "a list": (b"- a\n", "expected exactly one"),
+UNUSABLE: dict[str, tuple[Mapping[str, Any], str]] = {
     "of a custom resource": ({"pauseImage": "a"}, "`pauseImage`:"),
     "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
     "of another name": (
@@ -235,7 +228,7 @@ def _manifest(content: bytes) -> Any:
 @pytest.mark.parametrize("wrong", UNUSABLE)
 def test_invalid_manifest_is_rejected_before_any_call(v1: DriverHarness, wrong: str) -> None:
     content, message = UNUSABLE[wrong]
-    manifest = content if isinstance(content, bytes) else dump_yaml({"spec": content}).encode()
+    manifest = dump_yaml({"spec": content}).encode()
     with pytest.raises(DriverRejectedError) as caught:
         v1.driver.prepare(revision(_manifest(manifest)), 1)
     assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {message}")

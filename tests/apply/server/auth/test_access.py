@@ -14,7 +14,7 @@ from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 
-HERE = "unix:"
+HERE = "ipv4:127.0.0.1:4711"
 TOKEN = "0123456789abcdef0123456789abcdef"
 HEAD = "apiVersion: apply.kagent.dev/v1alpha1\n"
 RULES = "{rules: [{subjects: [ci], namespaces: [a], verbs: [get]}]}"

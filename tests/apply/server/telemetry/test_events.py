@@ -12,8 +12,7 @@ from a2a.types.a2a_pb2 import Task
 
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.model.instance import AgentName, InstanceName, Operation
-from kagent_apply.revisions import status as revisions
+from kagent_apply.model.instance import InstanceName, Operation
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.events import CONTROLLER_MESSAGES, EventReporter
 from kagent_runtime.protocol import DRIFT_KEY
@@ -21,10 +20,6 @@ from tests.apply.server.fakes import instance
 from tests.apply.server.telemetry.scraping import new_metrics
 
 _INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
-_AGENT = AgentName("team", "python", "researcher")
-_SYNCED = revisions.InitialSyncDone("c", 1, 0, None)
-_PROMOTED = revisions.RevisionPromoted(_AGENT, "r", "c")
-_PROBLEM = revisions.PairProblem(_AGENT, "merge conflict", "c0ffee")
 
 
 @pytest.fixture
@@ -63,30 +58,6 @@ def test_operation_levels(
     assert _levels(caplog) == levels
 
 
-@pytest.mark.parametrize(
-    ("events", "levels"),
-    [
-        ([_PROMOTED, _PROBLEM], "DEBUG DEBUG"),
-        ([_SYNCED, _PROMOTED, _PROBLEM, replace(_PROBLEM, problem="")], "INFO INFO WARNING INFO"),
-        ([revisions.InitialSyncDone("c", 999, 1, _PROBLEM)], "WARNING"),
-        ([revisions.PairWithdrawn(_AGENT, "c")], "INFO"),
-        ([revisions.RefProblem("not found"), revisions.RefProblem("")], "WARNING INFO"),
-        ([revisions.RefRead("c")], ""),
-        ([revisions.CommitRead("c", 3)], "INFO"),
-        ([revisions.ListingProblem("invalid", "c"), revisions.CacheWriteFailed("full")], "WARNING WARNING"),
-    ],
-)
-def test_revision_levels(
-    reporter: EventReporter,
-    events: list[revisions.RevisionEvent],
-    levels: str,
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    for event in events:
-        reporter.on_revision(event)
-    assert _levels(caplog) == levels
-
-
 def test_only_internal_rpc_errors_are_logged_as_errors(
     reporter: EventReporter, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -106,12 +77,10 @@ def test_only_failed_operations_log_a_problem(
     assert [vars(record).get("problem") for record in caplog.records] == ["cause", "cause", None, None]
 
 
-def test_fields_identify_instance_or_pair(reporter: EventReporter, caplog: pytest.LogCaptureFixture) -> None:
+def test_fields_identify_instance(reporter: EventReporter, caplog: pytest.LogCaptureFixture) -> None:
     reporter.on_operation(_event("internal", error="KeyError"))
-    reporter.on_revision(_PROBLEM)
-    operation, pair = (vars(record).items() for record in caplog.records)
+    (operation,) = (vars(record).items() for record in caplog.records)
     assert operation >= {"namespace": "team", "instance": _INSTANCE.id, "error": "KeyError"}.items()
-    assert pair >= {"harness": "python", "problem": "merge conflict", "commit": "c0ffee"}.items()
 
 
 def test_controller_warns_once_until_recovery(

@@ -57,7 +57,7 @@ class Unprintable:
 
 @contextmanager
 def capture_logs(
-    style: LogFormat = LogFormat.JSON, level: str = "info", stream: io.StringIO | None = None
+    style: LogFormat = "json", level: str = "info", stream: io.StringIO | None = None
 ) -> Iterator[Any]:
     """Capture logs, and yield a function that returns them."""
     stream = stream or io.StringIO()
@@ -105,7 +105,7 @@ def test_json_is_always_one_ascii_line(message: str, name: str, value: object) -
 
 @given(st.text(), _ANYTHING)
 def test_text_is_always_one_printable_line(message: str, value: object) -> None:
-    with capture_logs(LogFormat.TEXT) as text:
+    with capture_logs("text") as text:
         LOGGER.info("%s", message, extra={"value": value})
         output = text()
     assert output.endswith("\n")
@@ -143,7 +143,7 @@ def test_fields_cannot_override_standard_keys() -> None:
     ],
 )
 def test_value_cannot_forge_field(value: str) -> None:
-    with capture_logs(LogFormat.TEXT) as text:
+    with capture_logs("text") as text:
         LOGGER.info("text", extra={"value": value})
         (line,) = text().splitlines()
     fields = line.split(" text ", 1)[1]
@@ -167,7 +167,7 @@ def test_truncation_does_not_expose_credential(seen: int) -> None:
 
 
 def test_both_formats_redact_credentials() -> None:
-    for style in (LogFormat.JSON, LogFormat.TEXT):
+    for style in ("json", "text"):
         with capture_logs(style) as text:
             LOGGER.info(
                 "from https://u:hunter2@host/",
@@ -258,11 +258,11 @@ def test_repeated_library_message_is_logged_once() -> None:
 @pytest.mark.parametrize(
     ("style", "terminal", "json_lines"),
     [
-        (LogFormat.AUTO, True, False),
-        (LogFormat.AUTO, False, True),
-        (LogFormat.TEXT, False, False),
-        (LogFormat.TEXT, True, False),
-        (LogFormat.JSON, True, True),
+        ("auto", True, False),
+        ("auto", False, True),
+        ("text", False, False),
+        ("text", True, False),
+        ("json", True, True),
     ],
 )
 def test_format_depends_on_terminal(style: LogFormat, terminal: bool, json_lines: bool) -> None:

@@ -8,7 +8,6 @@ import pytest
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import InstanceName, Operation, State
-from kagent_apply.revisions.status import RefRead
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.metrics import (
     COUNT_CACHE_SECONDS,
@@ -68,12 +67,10 @@ def test_takeover_audit_and_ref_metrics() -> None:
     reporter = EventReporter(metrics)
     assert value(scrape(metrics.registry), "ref_read_timestamp_seconds") == 0
     reporter.on_operation(OperationEvent(Operation.CREATE, _INSTANCE, Phase.TAKE_OVER, 0, PhaseResult.DONE))
-    reporter.on_revision(RefRead("c"))
     lost[0] = 7
     found = scrape(metrics.registry)
     assert value(found, "leases_taken_over_total") == 1
     assert value(found, "audit_write_failures_total") == 7
-    assert (value(found, "ref_read_timestamp_seconds") or 0) > 1_700_000_000
     assert value(found, "build_info", version="1.2.3") == 1
 
 
