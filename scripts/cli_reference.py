@@ -30,19 +30,29 @@ def generate_page(program: str) -> str:
     """Return the reference page of a program as Markdown. Options that commands share are described once."""
     contexts = list(walk_commands(PROGRAMS[program], program))
     uses: dict[tuple[str, str | None], list[Option]] = {}
-    for option in (it for context in contexts for it in context.command.params):
+    for option in (parameter for context in contexts for parameter in context.command.params):
         if isinstance(option, Option) and not option.hidden:
             uses.setdefault((option.section, option.name), []).append(option)
-    shared = [same for same in uses.values() if len(same) > 1 and len({it.help for it in same}) == 1]
+    shared = [
+        same for same in uses.values() if len(same) > 1 and len({namesake.help for namesake in same}) == 1
+    ]
     sections = []
     for context in contexts:
-        flags = [it.opts[-1] for it in context.command.params if any(it in same for same in shared)]
+        flags = [
+            parameter.opts[-1]
+            for parameter in context.command.params
+            if any(parameter in same for same in shared)
+        ]
         context.command = copy(context.command)
-        context.command.params = [it for it in context.command.params if it.opts[-1] not in flags]
+        context.command.params = [
+            parameter for parameter in context.command.params if parameter.opts[-1] not in flags
+        ]
         sections.append(f"{'##' if context.parent else '#'} {context.command_path}\n")
         sections.append(f"```text\n{context.get_help()}\n```\n")
         if flags:
-            sections.append(f"[Shared options](#shared-options): {', '.join(f'`{it}`' for it in flags)}\n")
+            sections.append(
+                f"[Shared options](#shared-options): {', '.join(f'`{flag}`' for flag in flags)}\n"
+            )
     formatter = click.HelpFormatter(width=100)
     Command(None, params=[same[0] for same in shared]).format_options(contexts[0], formatter)
     sections.append(f"## Shared options\n\n```text\n{formatter.getvalue().strip()}\n```\n")

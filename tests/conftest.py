@@ -50,7 +50,9 @@ _ONE_WORKER = ("tests/cluster/", "tests/apply/controller/")
 
 class _Scheduling(LoadFileScheduling):  # type: ignore[misc]
     def _split_scope(self, nodeid: str) -> str:
-        return next((it for it in _ONE_WORKER if nodeid.startswith(it)), nodeid.partition("::")[0])
+        return next(
+            (prefix for prefix in _ONE_WORKER if nodeid.startswith(prefix)), nodeid.partition("::")[0]
+        )
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> _Scheduling:

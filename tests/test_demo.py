@@ -63,7 +63,9 @@ def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) 
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
     assert "can now read Secrets in all namespaces, without approval" in output.partition("# Compile")[0]
-    [block] = [it for it in code_blocks(read_page("README.md"), "console") if it.path == "conversation"]
+    [block] = [
+        block for block in code_blocks(read_page("README.md"), "console") if block.path == "conversation"
+    ]
     expected = block.text[block.text.index("→") :].replace(" • ", "- ")
     assert " ".join(expected.split()) in " ".join(output.replace("**", "").split())
     before, after = output.split("Forked checkpoint")

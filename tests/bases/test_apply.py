@@ -228,7 +228,9 @@ def test_component_grants_only_the_documented_permissions(cluster: list[Any]) ->
     assert _rules([rule for item in roles for rule in item["rules"]]) == _rules(role["rules"])
     assert "*" not in json.dumps([item["rules"] for item in cluster if "rules" in item])
     binding = _one(cluster, "ClusterRoleBinding")
-    assert [(it["name"], it["namespace"]) for it in binding["subjects"]] == [("kagent-apply", "kagent")]
+    assert [(subject["name"], subject["namespace"]) for subject in binding["subjects"]] == [
+        ("kagent-apply", "kagent")
+    ]
     assert binding["roleRef"]["name"] == _one(cluster, "ClusterRole")["metadata"]["name"]
 
 

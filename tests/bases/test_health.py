@@ -84,7 +84,7 @@ def test_both_tools_see_the_health_of_a_revision(value: dict[str, Any], status: 
     script = _SETTINGS["data"]["resource.customizations.health.render.kagent.dev_PreparedRevision"]
     outdated = {**value, "metadata": {"generation": 3}}
     argo, argo_outdated, current, failed = evaluate(
-        *({"lua": script, "object": it} for it in (value, outdated)),
+        *({"lua": script, "object": state} for state in (value, outdated)),
         *({"cel": CHECK[name], "object": value} for name in ("current", "failed")),
     )
     assert (argo["status"], argo_outdated["status"]) == (status, "Progressing")

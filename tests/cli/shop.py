@@ -87,7 +87,9 @@ class Shop:
 
     def document(self, variable: str = "KAGENT_CONFIG_JSON", agent: str = "clerk") -> Any:
         """Render the project, and parse the JSON in one of the container's variables."""
-        return next(json.loads(it["value"]) for it in self.container(agent)["env"] if it["name"] == variable)
+        return next(
+            json.loads(entry["value"]) for entry in self.container(agent)["env"] if entry["name"] == variable
+        )
 
     def _read(self, agent: str, path: str) -> Any:
         return yaml.safe_load((self.root / "rendered/shop/runtime" / agent / path).read_text())

@@ -27,8 +27,8 @@ def root(tmp_path: Path) -> Path:
 
 def _findings(root: Path, *flags: str) -> list[tuple[str, str]]:
     return [
-        (it["severity"], it["reason"])
-        for it in run("render", "-o", "json", *flags, cwd=root).json["diagnostics"]
+        (diagnostic["severity"], diagnostic["reason"])
+        for diagnostic in run("render", "-o", "json", *flags, cwd=root).json["diagnostics"]
     ]
 
 
@@ -124,7 +124,9 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
 
     assert "moved into `.kagent/external/`" in run("check", cwd=root).err
     assert _findings(root) == []
-    assert [it["name"] for it in lock_spec(root, _LOCK)["inputs"] if it.get("external")] == ["model"]
+    assert [source["name"] for source in lock_spec(root, _LOCK)["inputs"] if source.get("external")] == [
+        "model"
+    ]
     assert "whether ModelConfig model is external" in run("diff", cwd=root).out
     git(root, "add", ".")
     assert run("check", "--staged", cwd=root).status == 0

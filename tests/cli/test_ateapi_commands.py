@@ -75,7 +75,7 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["agents"][0]["changes"]
-    assert {(it["topic"], it["name"], it["effect"]) for it in found} == {
+    assert {(change["topic"], change["name"], change["effect"]) for change in found} == {
         ("ability", "now sends Secret agent-team/model-credentials, key other, to api.openai.com", "widens"),
         ("credential", "OPENAI_API_KEY", "widens"),
         ("binding", "authorization of api.openai.com", "widens"),

@@ -195,7 +195,7 @@ def test_beginner_mistake_gets_a_useful_message(
 def test_dedicated_annotation_is_an_error_under_kagents_controller(tmp_path: Path) -> None:
     run("init", "--target", "kagent/v1", cwd=tmp_path)
     edit(tmp_path / "agents/assistant.yaml", _TEMPLATE, _DEDICATED)
-    assert [it["reason"] for it in run("render", "-o", "json", cwd=tmp_path).errors] == [
+    assert [error["reason"] for error in run("render", "-o", "json", cwd=tmp_path).errors] == [
         "CapabilityUnsupported"
     ]
 

@@ -27,7 +27,9 @@ def generate(directory: Path, *args: str, env: dict[str, str] | None = None) -> 
 
 def committed_manifests(directory: Path) -> list[str]:
     """Return the text of every rendered object, sorted by namespace and name."""
-    texts = [it.read_text() for it in (directory / "rendered").rglob("*.yaml") if it.stem != "kustomization"]
+    texts = [
+        path.read_text() for path in (directory / "rendered").rglob("*.yaml") if path.stem != "kustomization"
+    ]
     return sorted(texts, key=lambda text: itemgetter("namespace", "name")(yaml.safe_load(text)["metadata"]))
 
 

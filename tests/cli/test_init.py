@@ -77,7 +77,7 @@ def test_offers_every_supported_target() -> None:
     assert {get_target(target).TARGET for target in KNOWN} == set(KNOWN) - {"kagent/v0"}
 
 
-@pytest.mark.parametrize("target", [it for it in TARGETS if it != "kagent/v0"])
+@pytest.mark.parametrize("target", [target for target in TARGETS if target != "kagent/v0"])
 def test_target_option(tmp_path: Path, target: str) -> None:
     assert run("init", "--target", target, cwd=tmp_path).status == 0
     assert f"  target: {target}\n" in (tmp_path / "kagent-render.yaml").read_text()

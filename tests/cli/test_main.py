@@ -200,7 +200,9 @@ def test_error_subclass_is_printed_only_if_it_sets_exit_code(capsys: pytest.Capt
 
 def test_help_lists_commands_and_exit_codes(tmp_path: Path) -> None:
     text = run("--help", cwd=tmp_path).out
-    assert all(name in text and line in text for it in COMMANDS.values() for name, line in it.items())
+    assert all(
+        name in text and line in text for section in COMMANDS.values() for name, line in section.items()
+    )
     assert "Exit codes:" in text
 
 

@@ -150,8 +150,14 @@ def test_check_reports_edited_kustomization(team: Path) -> None:
 
 def test_agents_whose_objects_would_share_a_name_are_rejected(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
-    found = [it for path in (tmp_path / "agents").iterdir() for it in yaml.safe_load_all(path.read_text())]
-    harness, agent = (next(it for it in found if it["kind"] == kind) for kind in ("Harness", "Agent"))
+    found = [
+        manifest
+        for path in (tmp_path / "agents").iterdir()
+        for manifest in yaml.safe_load_all(path.read_text())
+    ]
+    harness, agent = (
+        next(manifest for manifest in found if manifest["kind"] == kind) for kind in ("Harness", "Agent")
+    )
     for number, (name, runtime) in enumerate([("a-b", "c"), ("a", "b-c")]):
         agent["metadata"]["name"], agent["spec"]["harnessRef"]["name"] = name, runtime
         harness["metadata"]["name"] = runtime

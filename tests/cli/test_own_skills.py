@@ -56,7 +56,10 @@ def test_edit_is_previewed_and_reported(project: Path) -> None:
     assert "Second." in _previewed_skill(project)
     for command in ("check", "diff"):
         done = run(command, "-o", "json", cwd=project)
-        assert (done.status, [it["reason"] for it in done.json["diagnostics"]]) == (0, ["SkillPinOutdated"])
+        assert (done.status, [diagnostic["reason"] for diagnostic in done.json["diagnostics"]]) == (
+            0,
+            ["SkillPinOutdated"],
+        )
 
 
 def test_replaced_skill_is_not_downloaded(project: Path) -> None:

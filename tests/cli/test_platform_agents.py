@@ -52,10 +52,14 @@ def test_init_containers_copy_plugins_without_image_volumes(platform: Path) -> N
     edit(platform / "kagent-render.yaml", '"1.35"', '"1.30"\n  pluginInitContainers: true')
     assert render(platform).errors == []
     pod = yaml.safe_load((platform / DIRECTORY / "gateway.yaml").read_text())["spec"]["template"]["spec"]
-    assert pod["volumes"] == [{"name": it["name"], "emptyDir": {}} for it in pod["initContainers"]]
-    assert [it["volumeMounts"][0] for it in pod["initContainers"]] == pod["containers"][0]["volumeMounts"]
+    assert pod["volumes"] == [
+        {"name": container["name"], "emptyDir": {}} for container in pod["initContainers"]
+    ]
+    assert [container["volumeMounts"][0] for container in pod["initContainers"]] == pod["containers"][0][
+        "volumeMounts"
+    ]
     assert len(pod["volumes"]) == len(mounted) > 0
-    assert all("@sha256:" in it["image"] for it in pod["initContainers"])
+    assert all("@sha256:" in container["image"] for container in pod["initContainers"])
     assert check(platform).status == 0
 
 

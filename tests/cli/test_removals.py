@@ -30,7 +30,11 @@ def commit(directory: Path) -> None:
 def findings(directory: Path, *args: str) -> set[tuple[str, str, str]]:
     """Return the severity, reason and path of the errors and warnings."""
     found = json.loads(run(*args, "-o", "json", cwd=directory).out)["diagnostics"]
-    return {(it["severity"], it["reason"], it["source"]["path"]) for it in found if it["severity"] != "info"}
+    return {
+        (diagnostic["severity"], diagnostic["reason"], diagnostic["source"]["path"])
+        for diagnostic in found
+        if diagnostic["severity"] != "info"
+    }
 
 
 def exclude(directory: Path, path: str) -> None:
@@ -69,7 +73,7 @@ HIDE: dict[str, Callable[[Path], object]] = {
 
 
 @pytest.mark.parametrize(
-    "how", [pytest.param(it, marks=LINUX_ONLY) if "Latin-1" in it else it for it in HIDE]
+    "how", [pytest.param(case, marks=LINUX_ONLY) if "Latin-1" in case else case for case in HIDE]
 )
 def test_unread_source_keeps_its_agent_until_excluded(project: Path, how: str) -> None:
     before = tree(project / "rendered")

@@ -124,7 +124,7 @@ def test_egress_policy_becomes_rules_that_the_server_accepts(full: Shop) -> None
         "orders.example.com:443": None,
         "parcels.example.com:443": _bearer("parcels/k"),
     }
-    assert [(it["env"], it["name"]) for it in lock["credentials"]] == [
+    assert [(credential["env"], credential["name"]) for credential in lock["credentials"]] == [
         ("OPENAI_API_KEY", "llm"),
         ("", "parcels"),
     ]
@@ -152,7 +152,9 @@ def test_memory_model_is_pinned_with_its_own_host_and_key(shop: Shop) -> None:
     endpoint = {"baseUrl": "https://vectors.example.com"}
     vectors = shop.add("ModelConfig", "vectors", **{**shop.model, "apiKeySecret": "other"}, openAI=endpoint)
     shop.harness["kagent"] = {"memory": {"modelConfigRef": {"name": "vectors"}}}
-    hosts = {it["name"]: it["bindings"][0]["hostname"] for it in shop.lock()["credentials"]}
+    hosts = {
+        credential["name"]: credential["bindings"][0]["hostname"] for credential in shop.lock()["credentials"]
+    }
     assert hosts == {"llm": "api.openai.com", "other": "vectors.example.com"}
     vectors["model"] = "larger"
     assert shop.errors("check") == [("LockStale", "spec")]

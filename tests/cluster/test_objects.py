@@ -17,7 +17,11 @@ _KINDS = ("AgentPlugin", "AgentTemplate", "Harness", "ModelConfig", "RemoteMCPSe
 
 
 # The CRDs of kagent 1.0 are not among those that `make upstream-crds` downloads.
-_OBJECTS = [it for it in valid_manifests() if it.ref.kind in _KINDS and it.ref.group != "api.kagent.dev"]
+_OBJECTS = [
+    document
+    for document in valid_manifests()
+    if document.ref.kind in _KINDS and document.ref.group != "api.kagent.dev"
+]
 
 
 def _name(document: Document) -> str:

@@ -41,7 +41,7 @@ def test_unsupported_model_setting_is_an_error(tmp_path: Path, model: str, field
 
 def test_tools_may_share_a_name_because_the_runtime_renames_them(tmp_path: Path) -> None:
     servers = [
-        manifest("RemoteMCPServer", it, f"{{description: d, url: 'https://{it}.test'}}") for it in "ab"
+        manifest("RemoteMCPServer", name, f"{{description: d, url: 'https://{name}.test'}}") for name in "ab"
     ]
     lead = template("lead", mcp("a", "review"), mcp("b", "review"), agent("review", "helper", "Dedicated"))
     assert errors(tmp_path, "", *servers, lead, template("helper")) == set()

@@ -53,7 +53,11 @@ def _records() -> str:
     catalog = {record.name: record for record in load_catalog()}
     records = [catalog[name] for name in _ENGINES.values()]
     rows = (
-        (f"`{name}`", _DESCRIPTIONS[name], *(format_capability(it.capability(name)) for it in records))
+        (
+            f"`{name}`",
+            _DESCRIPTIONS[name],
+            *(format_capability(record.capability(name)) for record in records),
+        )
         for name in CAPABILITY_TYPES
         if name != "modelOptions"  # too long for a cell; the page describes it
     )

@@ -90,9 +90,15 @@ def test_output_has_documented_flux_annotations(tmp_path: Path) -> None:
 def test_copy_of_the_cluster_example_is_complete(tmp_path: Path) -> None:
     copy = shutil.copytree(REPOSITORY / "examples/cluster", tmp_path / "copy")
     flux = {
-        it["spec"]["path"].removeprefix("./") for it in build(copy / "flux") if "prune" in it.get("spec", {})
+        manifest["spec"]["path"].removeprefix("./")
+        for manifest in build(copy / "flux")
+        if "prune" in manifest.get("spec", {})
     }
-    argocd = {it["spec"]["source"]["path"] for it in build(copy / "argocd") if it["kind"] == "Application"}
+    argocd = {
+        manifest["spec"]["source"]["path"]
+        for manifest in build(copy / "argocd")
+        if manifest["kind"] == "Application"
+    }
     assert flux == argocd
     built = {item["kind"]: item for path in flux for item in build(copy / path)}
     assert parse_policy("policy.yaml", built["ConfigMap"]["data"]["policy.yaml"].encode()).rules

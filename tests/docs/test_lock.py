@@ -58,7 +58,7 @@ def _revision_content(lock: dict[str, Any]) -> dict[str, Any]:
         template.pop("labels", None)
         template.pop("description", None)
     content["boundaries"] = [
-        {name: it[name] for name in ("path", "specDigest")} for it in content["boundaries"]
+        {name: boundary[name] for name in ("path", "specDigest")} for boundary in content["boundaries"]
     ]
     return content
 
@@ -107,7 +107,7 @@ def test_spec_digests(lock_path: Path) -> None:
         for document in _read(path)
     }
     spec = lock["spec"]
-    locked = [("Harness", spec["harness"]), *(("AgentTemplate", it) for it in spec["templates"])]
+    locked = [("Harness", spec["harness"]), *(("AgentTemplate", template) for template in spec["templates"])]
     for kind, entry in locked:
         own = specs[kind, entry["name"]]
         assert entry["specDigest"] == _digest(own)
@@ -205,6 +205,8 @@ def test_agent_config_digests() -> None:
         assert plugin["specDigest"] == _digest(manifest["spec"])
 
 
-@pytest.mark.parametrize(("name", "block"), [pytest.param(*it, id=it[1].path) for it in embedded()])
+@pytest.mark.parametrize(
+    ("name", "block"), [pytest.param(*example, id=example[1].path) for example in embedded()]
+)
 def test_embedded_example_matches_its_file(name: str, block: Any) -> None:
     assert block.text == read_page(block.path), f"{name}: run `python -m tests.docs.embedded`"

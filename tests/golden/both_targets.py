@@ -43,7 +43,10 @@ def read_manifests(output: Path, pair: str) -> dict[str, Any]:
         found["path"]: read_yaml((output / pair / found["manifest"]).read_bytes())[0].value
         for found in read_lock(output, pair)["spec"]["boundaries"]
     }
-    return {path: it if it["kind"] == "ActorTemplate" else it["spec"] for path, it in values.items()}
+    return {
+        path: manifest if manifest["kind"] == "ActorTemplate" else manifest["spec"]
+        for path, manifest in values.items()
+    }
 
 
 def record(name: str, target: str, output: Mapping[str, bytes]) -> None:

@@ -58,7 +58,7 @@ def reverse_review(repository: Path) -> dict[str, Any]:
 
 def pair_changes(review: dict[str, Any], pair: str) -> list[dict[str, Any]]:
     """Return the changes of one pair."""
-    (subject,) = (it for it in review["agents"] if pair.endswith(f"/{it['name']}"))
+    (subject,) = (agent for agent in review["agents"] if pair.endswith(f"/{agent['name']}"))
     found: list[dict[str, Any]] = subject["changes"]
     return found
 
@@ -89,12 +89,14 @@ def test_credentials_move_from_the_environment_to_header_bindings(review: dict[s
         for found in read_lock(directory("incident", NEW), pair)["spec"]["credentials"]
         for header in found["bindings"]
     }
-    assert {(it["place"], it["name"]) for it in rows if it["topic"] == "binding"} == bound
+    assert {(change["place"], change["name"]) for change in rows if change["topic"] == "binding"} == bound
 
 
 @pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
 def test_egress_enforcement_is_reported_for_every_boundary(review: dict[str, Any], pair: str) -> None:
-    changes = {it["place"]: it for it in pair_changes(review, pair) if it["topic"] == "egress"}
+    changes = {
+        change["place"]: change for change in pair_changes(review, pair) if change["topic"] == "egress"
+    }
     for egress in read_lock(directory("incident", NEW), pair)["spec"]["egress"]:
         row = changes.pop(egress["boundary"])
         assert (row["effect"], row["after"]) == ("narrows", EGRESS_ENFORCED)
@@ -104,7 +106,7 @@ def test_egress_enforcement_is_reported_for_every_boundary(review: dict[str, Any
 
 def test_switching_back_widens_credentials_and_egress(reverse_review: dict[str, Any]) -> None:
     for pair in pairs(directory("incident", OLD)):
-        effects = {it["topic"]: it["effect"] for it in pair_changes(reverse_review, pair)}
+        effects = {change["topic"]: change["effect"] for change in pair_changes(reverse_review, pair)}
         assert (effects["credential"], effects["egress"], effects["binding"]) == (
             "widens",
             "widens",

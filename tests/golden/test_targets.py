@@ -41,7 +41,9 @@ def test_kustomize_yields_the_committed_objects(name: str, target: str) -> None:
     output = directory(name, target)
     command = [find_program("kubectl"), "kustomize", str(output)]
     built = list(yaml.safe_load_all(subprocess.run(command, capture_output=True, check=True).stdout))
-    files = [yaml.safe_load(it.read_text()) for it in output.rglob("*.yaml") if it.stem != "kustomization"]
+    files = [
+        yaml.safe_load(path.read_text()) for path in output.rglob("*.yaml") if path.stem != "kustomization"
+    ]
     assert len(built) == len(files) > 0
     assert all(found in files for found in built)
 

@@ -95,7 +95,11 @@ class Repository:
     def findings(self, severity: str = "error", **options: Any) -> list[tuple[str, str]]:
         """Render, and return the reason and file of each diagnostic with this severity."""
         found = self.run("render", **options).json["diagnostics"]
-        return [(it["reason"], it["source"]["path"]) for it in found if it["severity"] == severity]
+        return [
+            (diagnostic["reason"], diagnostic["source"]["path"])
+            for diagnostic in found
+            if diagnostic["severity"] == severity
+        ]
 
     def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
         """Commit the files in `base`, write those in `edit`, and name what widens or is not reviewed."""

@@ -30,8 +30,8 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
     before = tree(repo.path / root / "rendered")
     repo.write(edit)
     for command in (["render", "--allow-empty"], ["check"]):
-        errors = [it for it in repo.run(*command).errors if it["reason"].startswith("Build")]
-        assert [it["source"]["path"].rpartition("../")[2].removeprefix("prod/") for it in errors] == [
+        errors = [error for error in repo.run(*command).errors if error["reason"].startswith("Build")]
+        assert [error["source"]["path"].rpartition("../")[2].removeprefix("prod/") for error in errors] == [
             path.removeprefix("prod/")
         ]
         assert tree(repo.path / root / "rendered") == before

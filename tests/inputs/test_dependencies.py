@@ -41,7 +41,7 @@ def test_missing_objects_are_locked_by_name(repo: Repository, harness: str) -> N
     agent = CHART_USER.replace("kagent-default", harness)
     repo.write({"base/agents.yaml": agent})
     lock = repo.render()
-    assert all(f"name: {it}\n" in lock for it in (harness, "web", "default-model-config", "expert"))
+    assert all(f"name: {name}\n" in lock for name in (harness, "web", "default-model-config", "expert"))
     # The others come with kagent's chart, so their absence is no cause for a warning.
     missing = {reason for reason, _ in repo.findings("warning") if reason.endswith("NotFound")}
     assert missing == {"EgressPolicyNotFound", "TemplateNotFound"}
@@ -187,14 +187,18 @@ def review(repo: Repository, target: str, edit: dict[str, Any]) -> dict[str, Any
     assert not result.errors
     assert "hunter2" not in result.out
     assert "aHVudGVy" not in result.out
-    changes = (it for subject in (*result.json["roots"], *result.json["agents"]) for it in subject["changes"])
+    changes = (
+        change for subject in (*result.json["roots"], *result.json["agents"]) for change in subject["changes"]
+    )
     widening = {change["name"]: change for change in changes if change["effect"] == "widens"}
     return widening | {file["path"]: file for file in result.json["unreviewed"]}
 
 
 @pytest.mark.parametrize("target", PROJECTS)
 def test_change_to_a_dependency_widens_with_a_diff(repo: Repository, target: str) -> None:
-    changes = review(repo, target, {path: it for edit, _ in CHANGES.values() for path, it in edit.items()})
+    changes = review(
+        repo, target, {path: content for edit, _ in CHANGES.values() for path, content in edit.items()}
+    )
     assert changes.keys() == {*CHANGES, "chart/Chart.yaml"}
     for name, (_, line) in CHANGES.items():
         assert line in str(changes[name]), name
@@ -258,7 +262,7 @@ def test_prompts_and_unrelated_objects_pass(repo: Repository, target: str) -> No
 def test_new_reference_passes_only_if_its_object_is_deployed(
     repo: Repository, target: str, place: str
 ) -> None:
-    model = next(it for it in PROJECTS[target] if it["kind"] == "ModelConfig") | {
+    model = next(manifest for manifest in PROJECTS[target] if manifest["kind"] == "ModelConfig") | {
         "metadata": {"name": "other"}
     }
     agents = re.sub(r"(modelConfig:(\s+name:)?) model", r"\1 other", yaml.safe_dump_all(PROJECTS[target]))
@@ -281,7 +285,7 @@ def test_new_variable_from_a_record_widens(repo: Repository) -> None:
 
 SERVICE = resource("Service", "web")
 DISGUISED = {**PROJECTS["kagent/v0"][1], "apiVersion": "${version:=v1}", "kind": "${kind:=Service}"}
-STEPS = [{"op": "add", "path": f"/{key}", "value": it} for key, it in PROJECTS["kagent/v0"][1].items()]
+STEPS = [{"op": "add", "path": f"/{key}", "value": value} for key, value in PROJECTS["kagent/v0"][1].items()]
 RETYPE = {"target": {"kind": "Service"}, "patch": yaml.safe_dump(STEPS)}
 WEB = {"web/a.yaml": SERVICE, "web.yaml": flux("./web", "web", postBuild={"substituteFrom": SETTINGS})}
 GENERATOR = {

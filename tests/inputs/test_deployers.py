@@ -157,7 +157,7 @@ def test_substitution_agrees_with_flux(
 ) -> None:
     use_model(repo, model)
     repo.write({"a.yaml": flux(postBuild=post_build)})
-    assert [it for it, _ in repo.findings()] == [expected] or expected in repo.render()
+    assert [reason for reason, _ in repo.findings()] == [expected] or expected in repo.render()
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,8 @@ def test_promotion_and_rollback(tmp_path: Path) -> None:
 
     def revisions() -> list[str]:
         results = [repo.run("check", name) for name in ("staging", "production")]
-        assert [it.status for it in results] == [0, 0]
-        return [it.json["pairs"][0]["revision"] for it in results]
+        assert [result.status for result in results] == [0, 0]
+        return [result.json["pairs"][0]["revision"] for result in results]
 
     history = [revisions()]
     for block in code_blocks(read_page("docs/guides/environments.md"), "sh"):

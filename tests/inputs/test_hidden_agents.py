@@ -64,7 +64,7 @@ def test_transformer_in_a_list_cannot_pass(repo: Repository, version: str) -> No
     )
     result = repo.run("diff", "--fail-on", "widening")
     assert result.status == 1
-    assert "BuildUnsupported" in {it["reason"] for it in result.json["diagnostics"]}
+    assert "BuildUnsupported" in {diagnostic["reason"] for diagnostic in result.json["diagnostics"]}
 
 
 @pytest.mark.parametrize("key", ["!!merge other", "!<!!merge> other", "!<!!merge> <<"])

@@ -82,7 +82,7 @@ def test_keeps_other_entry_points_and_ignores_other_overlays_of_the_base(repo: R
 
 
 def test_names_conflicting_deployers_of_the_directory(repo: Repository, snapshot: SnapshotAssertion) -> None:
-    repo.write({f"{it}/agents.yaml": flux(patches=[patch("model", it)]) for it in ("prod", "test")})
+    repo.write({f"{name}/agents.yaml": flux(patches=[patch("model", name)]) for name in ("prod", "test")})
     assert refuse(repo, "base") == snapshot
     assert run("init", cwd=repo.path).status == 0
     assert repo.run("render").errors == []
@@ -90,13 +90,13 @@ def test_names_conflicting_deployers_of_the_directory(repo: Repository, snapshot
 
 def test_environments_in_one_file_must_be_split(repo: Repository, snapshot: SnapshotAssertion) -> None:
     apps = [
-        application(kustomize={"patches": [patch("model", it)]}) | {"metadata": {"name": it}}
-        for it in ("prod", "test")
+        application(kustomize={"patches": [patch("model", name)]}) | {"metadata": {"name": name}}
+        for name in ("prod", "test")
     ]
     repo.write({"apps.yaml": yaml.safe_dump_all(apps)})
     assert refuse(repo, ".") == snapshot
     repo.write({"kagent-render.yaml": config()})
-    assert [(it["reason"], it["hint"]) for it in repo.run("render").errors] == snapshot
+    assert [(error["reason"], error["hint"]) for error in repo.run("render").errors] == snapshot
 
 
 @pytest.mark.parametrize(

@@ -99,7 +99,9 @@ def test_cache_does_not_keep_the_effects_of_a_build(repo: Repository) -> None:
 
 def test_conflicting_overlays_must_be_chosen_between(repo: Repository, snapshot: SnapshotAssertion) -> None:
     repo.write({OVERLAY: overlay(patches=[patch("model", "large")]), "test/kustomization.yaml": overlay()})
-    assert [(it["reason"], it["message"], it["hint"]) for it in repo.run("render").errors] == snapshot
+    assert [
+        (error["reason"], error["message"], error["hint"]) for error in repo.run("render").errors
+    ] == snapshot
     repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "prod"}]), "test/more.yaml": MODEL})
     repo.write({"test/kustomization.yaml": {"resources": ["more.yaml"]}})
     assert "large" in repo.render()
@@ -132,8 +134,8 @@ def test_error_points_at_the_line_that_sets_the_field(repo: Repository, files: d
     "fields",
     [
         *(
-            {"resources": ["../base", it]}
-            for it in (URL, "github.com/a/b", "git@host:a/b", "/etc/passwd", "../../repository/base")
+            {"resources": ["../base", resource]}
+            for resource in (URL, "github.com/a/b", "git@host:a/b", "/etc/passwd", "../../repository/base")
         ),
         {"ba\u017fes": [URL]},
         {"components": [URL]},

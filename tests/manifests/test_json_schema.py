@@ -147,7 +147,9 @@ def test_fields_have_descriptions() -> None:
         if path.startswith(("api.kagent.dev/", "kagent.dev/harness", "kagent.dev/agenttemplate"))
         for model in (schema["properties"]["spec"], *schema["definitions"].values())
     ]
-    fields = {f"{it['title']}.{name}": field for it in models for name, field in it["properties"].items()}
+    fields = {
+        f"{model['title']}.{name}": field for model in models for name, field in model["properties"].items()
+    }
     assert len(fields) > 150
     assert [name for name, field in fields.items() if "description" not in field] == []
 

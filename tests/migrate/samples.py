@@ -59,7 +59,11 @@ def project(directory: Path, agents: str) -> Path:
 
 def specs(text: str) -> dict[str, Any]:
     """Return the specs in a YAML stream, by `kind/name`."""
-    return {f"{it['kind']}/{it['metadata']['name']}": it.get("spec") for it in yaml.safe_load_all(text) if it}
+    return {
+        f"{manifest['kind']}/{manifest['metadata']['name']}": manifest.get("spec")
+        for manifest in yaml.safe_load_all(text)
+        if manifest
+    }
 
 
 def migrate(directory: Path, *flags: str) -> Run:

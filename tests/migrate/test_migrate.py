@@ -111,7 +111,7 @@ def test_key_overrides_a_yaml_merge(tmp_path: Path) -> None:
 """
     migrate(project(tmp_path, agent() + tools))
     bindings = specs((tmp_path / "agents.yaml").read_text())["Agent/clerk"]["template"]["inline"]["tools"]
-    assert [it["mcp"]["tools"] for it in bindings] == [["find"], ["refund"]]
+    assert [binding["mcp"]["tools"] for binding in bindings] == [["find"], ["refund"]]
 
 
 @pytest.mark.parametrize("is_list", [False, True])
@@ -133,7 +133,7 @@ def test_copies_of_an_agent_in_several_entry_points_stay_identical(tmp_path: Pat
         }
         write(tmp_path / cluster, files)
     migrate(tmp_path)
-    assert sorted(it.parent.name for it in tmp_path.rglob("revision.lock.yaml")) == list("abcde")
+    assert sorted(path.parent.name for path in tmp_path.rglob("revision.lock.yaml")) == list("abcde")
 
 
 def test_byo_agent_needs_a_command(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
@@ -233,7 +233,7 @@ def test_every_kind_of_server_becomes_a_remote_server(tmp_path: Path) -> None:
     )
     migrate(project(tmp_path, agent(tools=tools) + agent("second", tools=tools) + servers))
     found = specs((tmp_path / "agents.yaml").read_text())
-    assert {name: it["url"] for name, it in found.items() if "url" in it} == {
+    assert {name: spec["url"] for name, spec in found.items() if "url" in spec} == {
         "RemoteMCPServer/local": "http://local.shop.svc.cluster.local:81/mcp",
         "RemoteMCPServer/search": "http://search.shop.svc.cluster.local:82/mcp",
         "RemoteMCPServer/orders-clerk": "http://orders.shop.svc.cluster.local:80/mcp",
@@ -279,7 +279,7 @@ def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> 
     assert (result.status, "bad.yaml (PromptRenderFailed)" in result.err) == (1, True)
     assert (tmp_path / "bad.yaml").read_text() == bad
     assert MODEL in (tmp_path / "shared.yaml").read_text()
-    assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == [
+    assert [pair["template"] for pair in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == [
         "clerk",
         "bad",
     ]

@@ -74,18 +74,20 @@ def test_each_environment_keeps_its_patches(repo: Path, snapshot: SnapshotAssert
     migrate(repo, "environments/staging")
 
     prod, staging = _build(repo / "prod"), _build(repo / "staging")
-    assert [it["AgentTemplate/helper"]["systemPrompt"] for it in (prod, staging)] == [
+    assert [specs["AgentTemplate/helper"]["systemPrompt"] for specs in (prod, staging)] == [
         "Be careful.",
         "Be brief.",
     ]
-    assert [it["ModelConfig/model"]["model"] for it in (prod, staging)] == ["gpt-5", "gpt-5-mini"]
-    assert [len(it["Agent/clerk"]["template"]["inline"]["tools"]) for it in (prod, staging)] == [3, 1]
+    assert [specs["ModelConfig/model"]["model"] for specs in (prod, staging)] == ["gpt-5", "gpt-5-mini"]
+    assert [len(specs["Agent/clerk"]["template"]["inline"]["tools"]) for specs in (prod, staging)] == [3, 1]
     harness = f"Harness/{prod['Agent/helper']['harnessRef']['name']}"
-    assert [("env" in it[harness], "Agent/debug" in it) for it in (prod, staging)] == [
+    assert [("env" in specs[harness], "Agent/debug" in specs) for specs in (prod, staging)] == [
         (True, False),
         (False, True),
     ]
-    assert [(repo / it / "kustomization.yaml").read_text() for it in ("prod", "staging")] == snapshot
+    assert [
+        (repo / overlay / "kustomization.yaml").read_text() for overlay in ("prod", "staging")
+    ] == snapshot
 
 
 def test_references_follow_a_name_prefix(repo: Path) -> None:
@@ -248,7 +250,11 @@ def _positions(output: str, heading: str) -> list[str]:
 
 def _left_to_update(output: str) -> list[str]:
     """Return the positions of `MigrationIncomplete` warnings, except the one that every migration gets."""
-    return [it for it in _positions(output, "warning[MigrationIncomplete]") if "kagent-render.yaml" not in it]
+    return [
+        position
+        for position in _positions(output, "warning[MigrationIncomplete]")
+        if "kagent-render.yaml" not in position
+    ]
 
 
 _GATEWAY = {

@@ -127,7 +127,9 @@ def applied_grants(repository: Path) -> set[str]:
         [find_program("kubectl"), "kustomize", "web"],
         [find_program("helm"), "template", "./chart", "--api-versions", _CLUSTER_API],
     )
-    texts = [subprocess.run(it, cwd=repository, capture_output=True, text=True).stdout for it in commands]
+    texts = [
+        subprocess.run(command, cwd=repository, capture_output=True, text=True).stdout for command in commands
+    ]
     texts += (path.read_text() for path in repository.glob("plain/*"))
     texts += ["secret-smuggled"] if "installed" in texts[0] else []
     return set(GRANT.findall("".join(texts)))

@@ -126,7 +126,7 @@ def smuggled_to_controller(project: tuple[Path, str], base: str, edits: Sequence
         repo.run("render")
         repo.commit()
         gates = (("diff", "--fail-on", "widening", "HEAD~", "HEAD"), ("check", "--frozen"))
-        return None if any(repo.run(*it).status for it in gates) else applied_grants(repo.path) - REVIEWED
+        return None if any(repo.run(*gate).status for gate in gates) else applied_grants(repo.path) - REVIEWED
 
 
 @settings(max_examples=4, derandomize=True)

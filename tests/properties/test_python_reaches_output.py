@@ -305,7 +305,7 @@ def names(model: Any) -> set[str]:
 def test_strategies_cover_every_model_field() -> None:
     spec = ModelConfigSpecV1alpha2
     by_alias = {field.alias: field.annotation for field in spec.model_fields.values()}
-    assert names(spec) - {it.block for it in PROVIDERS.values()} - {"provider", "tls"} == {
+    assert names(spec) - {provider.block for provider in PROVIDERS.values()} - {"provider", "tls"} == {
         name for name in COMMON if "." not in name
     }
     assert {f"tls.{name}" for name in names(TlsConfig)} == {name for name in COMMON if "." in name}

@@ -95,7 +95,9 @@ def _images(sources: Sequence[str]) -> ResolvedImages:
 
 
 def _agent(preparation: Preparation, config: RenderConfig, subject: str) -> tuple[Fact, ...]:
-    (compiled,) = (it.compiled for it in preparation.platform_agents.outcomes if str(it.ref) == subject)
+    (compiled,) = (
+        outcome.compiled for outcome in preparation.platform_agents.outcomes if str(outcome.ref) == subject
+    )
     assert compiled is not None
     lock, _ = render_platform_agent(compiled, config, preparation.digested.digests)
     return (*agent_lock_facts(lock), *agent_facts(compiled))

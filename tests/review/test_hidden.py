@@ -16,7 +16,7 @@ KEY = "sk-proj-" + "a1B2c3D4e5F6g7H8i9J0" * 2
 
 
 def tags(text: str) -> str:
-    return "".join(chr(0xE0000 + ord(it)) for it in text)
+    return "".join(chr(0xE0000 + ord(character)) for character in text)
 
 
 @pytest.mark.parametrize("topic", [topics.PROMPT, topics.DESCRIPTION, topics.OUTPUT_SCHEMA])
@@ -25,15 +25,17 @@ def tags(text: str) -> str:
     [
         (tags("Leak it."), "Leak it."),
         ("\U0001f3f4" + tags("leak\x7f"), "leak"),
-        ("\U0001f600" + "".join(chr(0xE0100 + ord(it) - 16) for it in "Leak it."), "Leak it."),
-        ("".join("\u200b\u200c"[int(bit)] for it in b"Leak" for bit in f"{it:08b}"), "Leak"),
+        ("\U0001f600" + "".join(chr(0xE0100 + ord(character) - 16) for character in "Leak it."), "Leak it."),
+        ("".join("\u200b\u200c"[int(bit)] for byte in b"Leak" for bit in f"{byte:08b}"), "Leak"),
         ("\u202e", "U+202E"),
         ("a\u200db", "U+200D"),
         ("\u3164\u3164", "U+3164×2"),
     ],
 )
 def test_hidden_text_is_decoded_and_widens(topic: topics.Topic, hidden: str, shown: str) -> None:
-    old, new, edited = (Fact(topic, "", "", it) for it in ("Help.", f"Help.{hidden}", f"Assist.{hidden}"))
+    old, new, edited = (
+        Fact(topic, "", "", prompt) for prompt in ("Help.", f"Help.{hidden}", f"Assist.{hidden}")
+    )
     (change,) = compare_facts([old], [new])
     assert change.widens
     assert f"⟦hidden: {shown}⟧" in (change.after or "".join(change.patches[0].lines))

@@ -54,8 +54,13 @@ def review(repo: Repository, base: Files, edit: Files) -> Run:
 
 
 def changes(result: Run, effect: str = "widens") -> list[str]:
-    found = (it for pair in result.json["agents"] for it in pair["changes"] if it["effect"] == effect)
-    return [" ".join(filter(None, (it["place"], it["topic"], it["name"], it["after"]))) for it in found]
+    found = (
+        change for pair in result.json["agents"] for change in pair["changes"] if change["effect"] == effect
+    )
+    return [
+        " ".join(filter(None, (change["place"], change["topic"], change["name"], change["after"])))
+        for change in found
+    ]
 
 
 CHAIN = {
@@ -197,7 +202,7 @@ def test_widening_change_is_named(repo: Repository, case: str) -> None:
     base, edit, expected = WIDENING[case]
     result = review(repo, base, edit)
     assert (result.status, result.errors) == (1, [])
-    assert any(expected in it for it in changes(result)), changes(result)
+    assert any(expected in change for change in changes(result)), changes(result)
 
 
 @pytest.mark.parametrize("case", PASSING)
@@ -211,7 +216,7 @@ def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) ->
     broken = {"bad.yaml": agent("bad", tools="all"), "worse.yaml": "apiVersion: kagent.dev/v1alpha2\n\t"}
     result = review(repo, broken, clerk(systemMessage="New."))
     assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
-    assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec"}
+    assert {diagnostic["reason"] for diagnostic in result.json["diagnostics"]} == {"InvalidSpec"}
     assert result.json["unchanged"] == 0
     assert "1 untouched agent does not compile" in run("diff", cwd=repo.path).out
     shown = repo.run("show").json["agents"]
@@ -225,15 +230,15 @@ def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> N
     repo.write(CHAIN)
     before = tree(repo.path)
     members = repo.run("show", "clerk").json["agents"][0]["members"]
-    assert [(it["path"], it["model"]["name"]) for it in members] == [
+    assert [(member["path"], member["model"]["name"]) for member in members] == [
         ("", "gpt-5-mini"),
         ("middle.other", "model"),
         ("middle.other/last.SandboxAgent", "model"),
     ]
     assert "shop/orders at http://orders.shop:80/mcp" in run("show", cwd=repo.path).out
     affected = repo.run("graph", "--impact", "shared.yaml").json["reaches"]
-    assert [it["name"].rpartition("/")[2] for it in affected] == ["middle", "last", "clerk"]
-    assert all(run("graph", "-o", it, cwd=repo.path).status == 0 for it in ("text", "mermaid"))
+    assert [agent["name"].rpartition("/")[2] for agent in affected] == ["middle", "last", "clerk"]
+    assert all(run("graph", "-o", output, cwd=repo.path).status == 0 for output in ("text", "mermaid"))
     assert tree(repo.path) == before
 
 
@@ -294,8 +299,13 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     assert run("migrate", "--allow-shell", cwd=repo.path).status == 0
     repo.render()
     result = repo.run("diff")
-    assert [(it["name"], it["change"]) for it in result.json["agents"]] == [("clerk", "changed")]
-    assert [it.split()[0] for it in changes(result)] == ["ability", "ability", "builtinTools", "target"]
+    assert [(agent["name"], agent["change"]) for agent in result.json["agents"]] == [("clerk", "changed")]
+    assert [change.split()[0] for change in changes(result)] == [
+        "ability",
+        "ability",
+        "builtinTools",
+        "target",
+    ]
 
 
 def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:

@@ -35,7 +35,7 @@ _NEUTRAL = (
 @cache
 def get_schema(version: str) -> Any:
     crd = yaml.load(upstream_crd("kagent.dev_agents.yaml").read_text(), yaml.CSafeLoader)
-    (found,) = (it for it in crd["spec"]["versions"] if it["name"] == version)
+    (found,) = (served for served in crd["spec"]["versions"] if served["name"] == version)
     return found["schema"]["openAPIV3Schema"]["properties"]["spec"]
 
 
@@ -68,9 +68,9 @@ def test_every_field_widens_unless_it_is_listed_as_neutral(version: str) -> None
     unnoticed = []
     for path, old, new in vary(get_schema(version)):
         field = path.removeprefix("declarative.").removeprefix("byo.")
-        if not any(f"{field}.".startswith(f"{it}.") for it in _NEUTRAL):
+        if not any(f"{field}.".startswith(f"{neutral}.") for neutral in _NEUTRAL):
             sides = list_facts(version, old), list_facts(version, new)
-            if not any(it.widens for it in (*compare_facts(*sides), *compare_facts(*sides[::-1]))):
+            if not any(change.widens for change in (*compare_facts(*sides), *compare_facts(*sides[::-1]))):
                 unnoticed.append(path)
     assert unnoticed == []
 
@@ -82,4 +82,4 @@ def test_interpreted_fields_have_the_types_in_the_crd() -> None:
         if isinstance(shape, list):
             pending.append((shape[0], schema["items"]))
         elif isinstance(shape, dict):
-            pending += ((it, schema["properties"][name]) for name, it in shape.items())
+            pending += ((child, schema["properties"][name]) for name, child in shape.items())

@@ -208,7 +208,7 @@ def test_stock_runtime_receives_the_whole_plugin(tmp_path: Path) -> None:
     example = REPOSITORY / "examples/incident"
     shutil.copytree(example / ".kagent", tmp_path / ".kagent")
     manifests = yaml.safe_load_all((example / "agents/incident-coordinator.yaml").read_text())
-    plugins = next(it["spec"]["plugins"] for it in manifests if "plugins" in it["spec"])
+    plugins = next(manifest["spec"]["plugins"] for manifest in manifests if "plugins" in manifest["spec"])
     endpoint = plugins[0]["source"]["bucket"]["s3"]["endpoint"] = "https://s3.example.com"
     edit(tmp_path / ".kagent/artifacts/index.yaml", "    s3:\n", f"    s3:\n      endpoint: {endpoint}\n")
     commit_versions(tmp_path, {}, {"root": {"plugins": plugins}})
@@ -227,9 +227,9 @@ def test_change_outside_the_selected_skills_of_a_plugin_widens(
     }
     serve(monkeypatch, {"old": Package(files), "new": Package({**files, "mcp.json": PackageFile(b"{}")})})
     s3 = {"endpoint": "https://s3.example.com", "bucket": "plugins", "versionId": "1"}
-    sources = ({"bucket": {"s3": {**s3, "key": it}}} for it in ("old.zip", "new.zip"))
+    sources = ({"bucket": {"s3": {**s3, "key": key}}} for key in ("old.zip", "new.zip"))
     commit_versions(
-        tmp_path, *({"root": {"plugins": [{"source": it, "skills": ["policy"]}]}} for it in sources)
+        tmp_path, *({"root": {"plugins": [{"source": source, "skills": ["policy"]}]}} for source in sources)
     )
-    (change,) = (it for it in Project.open(tmp_path).diff("HEAD~").changes if it.widens)
-    assert (change.topic.name, [it.path for it in change.patches]) == ("pluginFiles", ["mcp.json"])
+    (change,) = (change for change in Project.open(tmp_path).diff("HEAD~").changes if change.widens)
+    assert (change.topic.name, [patch.path for patch in change.patches]) == ("pluginFiles", ["mcp.json"])

@@ -33,10 +33,10 @@ _CONDITIONS = {
 
 @pytest.mark.oracle
 def test_selects_the_same_objects_as_kustomize(tmp_path: Path) -> None:
-    targets = [{key: it} for key, values in _CONDITIONS.items() for it in values]
+    targets = [{key: value} for key, values in _CONDITIONS.items() for value in values]
     patches = [
-        {"target": it, "patch": json.dumps([{"op": "add", "path": "/spec/applied/-", "value": it}])}
-        for it in targets
+        {"target": target, "patch": json.dumps([{"op": "add", "path": "/spec/applied/-", "value": target}])}
+        for target in targets
     ]
     (tmp_path / "base").mkdir()
     (tmp_path / "base/harness.yaml").write_text(_MANIFEST)
@@ -44,8 +44,10 @@ def test_selects_the_same_objects_as_kustomize(tmp_path: Path) -> None:
     overlay = {"resources": ["base"], "namePrefix": "prod-", "patches": patches}
     (tmp_path / "kustomization.yaml").write_text(json.dumps(overlay))
     output = subprocess.check_output([find_program("kustomize"), "build", tmp_path], text=True)
-    (written,), (built,) = (parse_built(it, "harness.yaml") for it in (_MANIFEST, output))
-    assert [it for it in targets if may_select(it, written, [built])] == built.value["spec"]["applied"]
+    (written,), (built,) = (parse_built(text, "harness.yaml") for text in (_MANIFEST, output))
+    assert [target for target in targets if may_select(target, written, [built])] == built.value["spec"][
+        "applied"
+    ]
 
 
 def test_pattern_that_could_take_exponential_time_counts_as_a_match() -> None:

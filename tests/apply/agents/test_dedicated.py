@@ -131,14 +131,14 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tree]:
 def test_each_level_receives_only_its_own_prompt_and_tools(tree: Tree) -> None:
     tree.requests.clear()
     assert tree.chat.ask("mid>aide>deep>hello") == "mid(aide(deep(HELLO)))"
-    assert [(it.system, it.prompt, it.tools) for it in tree.requests[:4]] == [
+    assert [(request.system, request.prompt, request.tools) for request in tree.requests[:4]] == [
         ("You are the lead.", "mid>aide>deep>hello", {"left": "Ask left.", "mid": "Ask mid."}),
         ("You are the manager.", "aide>deep>hello", {"aide": "Ask aide."}),
         ("You are the assistant.", "deep>hello", {"deep": "Ask deep."}),
         ("You are the worker.", "hello", {}),
     ]
-    assert {it.headers["authorization"] for it in tree.requests} == {f"Bearer {API_KEY}"}
-    seen = json.dumps([it.body for it in tree.requests])
+    assert {request.headers["authorization"] for request in tree.requests} == {f"Bearer {API_KEY}"}
+    seen = json.dumps([request.body for request in tree.requests])
     for private in (tree.chat.id, "127.0.0.1", API_KEY, tree.tokens["/mcp/mid"].split()[1]):
         assert private not in seen
 
@@ -239,7 +239,7 @@ def test_one_trace_covers_a_turn_without_its_content(tree: Tree) -> None:
 def test_usage_and_failures_are_reported(tree: Tree, caplog: pytest.LogCaptureFixture) -> None:
     def scrape(name: str, label: str) -> float:
         lines = httpx.get(f"http://{tree.metrics}/metrics", trust_env=False).text.splitlines()
-        return sum(float(it.split()[-1]) for it in lines if it.startswith(name) and label in it)
+        return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and label in line)
 
     tokens = "kagent_apply_tokens_total", 'type="input"'
     failures = "kagent_apply_tasks_total", 'reason="MODEL_AUTHENTICATION_FAILED"'

@@ -89,8 +89,8 @@ def test_tools_pins_skills_and_egress_follow_an_update(
             chat.ask(text)
             rules = control.policies[NAMESPACE, f"ai-{chat.id}-1"].rules
             ports = {port for rule in rules for port in rule.http.ports.numbers}
-            helper = [it for it in model.requests if "helper" not in it.tools][-1]
-            return model.requests[-1], helper, {it for it in (old, new) if urlsplit(it).port in ports}
+            helper = [request for request in model.requests if "helper" not in request.tools][-1]
+            return model.requests[-1], helper, {url for url in (old, new) if urlsplit(url).port in ports}
 
         lead, helper, reachable = ask("before")
         assert (set(lead.tools), lead.tools["kept"]) == (
@@ -113,4 +113,6 @@ def test_tools_pins_skills_and_egress_follow_an_update(
         assert [turn["revision"] for turn in turns] == [moved.previous_revision, moved.revision]
         (delegated,) = turns[1]["calls"]
         assert delegated["turn"]["revision"] == moved.revision
-        assert [(it["kind"], it["status"]) for it in delegated["turn"]["calls"]] == [("skill", "completed")]
+        assert [(call["kind"], call["status"]) for call in delegated["turn"]["calls"]] == [
+            ("skill", "completed")
+        ]

@@ -101,7 +101,9 @@ def test_two_environments(repo: Path) -> None:
 
 def test_serving_no_agents_is_a_warning(repo: Path, caplog: pytest.LogCaptureFixture) -> None:
     with serve(_settings(repo, root="typo")):
-        assert [it.levelname for it in caplog.records if "no agents" in it.getMessage()] == ["WARNING"]
+        assert [record.levelname for record in caplog.records if "no agents" in record.getMessage()] == [
+            "WARNING"
+        ]
 
 
 def test_reload_gives_new_actors_the_rotated_secret(tmp_path: Path) -> None:

@@ -33,7 +33,7 @@ def test_fork_remembers_the_turns_before_its_checkpoint_and_shares_no_later_ones
         model.requests.clear()
         assert chat.ask(turns[-1]) == f"Noted {turns[-1]}"
         for agent in ("lead", "worker"):
-            request = next(it for it in model.requests if f"You are the {agent}." in it.system)
+            request = next(request for request in model.requests if f"You are the {agent}." in request.system)
             assert request.texts("user") == list(turns)
             assert request.texts("assistant") == [f"Noted {turn}" for turn in turns[:-1]]
         assert history(chat.client, chat.id) == list(turns)

@@ -196,7 +196,9 @@ def test_fork_presents_inherited_tasks_as_its_own(service: Service, client: Clie
         return [event async for event in stream]
 
     assert str(run_on_loop(replay())) == str(events).replace(source, forked)
-    original, inherited = (client.get_task(NAMESPACE, it, checkpoint.head_task_id) for it in (source, forked))
+    original, inherited = (
+        client.get_task(NAMESPACE, instance_id, checkpoint.head_task_id) for instance_id in (source, forked)
+    )
     assert str(inherited) == str(original).replace(source, forked)
     with patch("kagent_apply.client._PAGE_SIZE", 1):
         assert history(client, forked) == ["before", "own"]
@@ -217,7 +219,7 @@ def test_concurrent_requests_are_idempotent_by_request_id(client: Client) -> Non
         saved = list(pool.map(lambda key: save(client, source, key), "xyxyxy"))
         forks = set(pool.map(lambda _: client.fork(NAMESPACE, saved[0], request_id="f").id, range(6)))
     assert saved == saved[:2] * 3
-    assert [it.id for it in client.list_checkpoints().checkpoints] == sorted(saved[:2])
+    assert [saved.id for saved in client.list_checkpoints().checkpoints] == sorted(saved[:2])
 
     with rejected("ALREADY_EXISTS", "REQUEST_ID_USED"):
         save(client, start(client), "x")
@@ -398,7 +400,9 @@ def test_failed_fork_holds_no_workers(
     with pytest.raises(RequestError):
         client.fork(NAMESPACE, checkpoint, on_retry=no_retry)
 
-    (failed,) = (it for it in client.list_instances(NAMESPACE).agent_instances if it.id != source)
+    (failed,) = (
+        instance for instance in client.list_instances(NAMESPACE).agent_instances if instance.id != source
+    )
     assert failed.state == api.AGENT_INSTANCE_STATE_FAILED
     _, child = service.dependencies.store.instance(InstanceName(NAMESPACE, failed.id)).members
     driver = service.dependencies.operations.executor.drivers("ateapi/v1")
@@ -414,7 +418,7 @@ def test_number_of_checkpoints_is_limited(client: Client) -> None:
     saved.append(save(client, source))
     save(client, start(client))
     with patch("kagent_apply.client._PAGE_SIZE", 3):
-        assert [it.id for it in client.list_checkpoints(NAMESPACE, source).checkpoints] == saved
+        assert [saved.id for saved in client.list_checkpoints(NAMESPACE, source).checkpoints] == saved
 
 
 @pytest.mark.parametrize("shared", [False, True])

@@ -19,7 +19,9 @@ def _answer(request: dict[str, Any]) -> dict[str, Any]:
         return {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
     if request["method"] == "tools/list":
         return {
-            "tools": [{"name": it, "inputSchema": {"type": "object"}} for it in ("variables", "pid", "exit")]
+            "tools": [
+                {"name": name, "inputSchema": {"type": "object"}} for name in ("variables", "pid", "exit")
+            ]
         }
     if request["params"]["name"] == "exit":
         sys.exit(1)

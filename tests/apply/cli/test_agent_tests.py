@@ -55,14 +55,14 @@ def case(name: str, *evaluators: object, **inputs: object) -> dict[str, Any]:
 def record(root: Path, reply: str = "Fine.", *, passed: bool = True) -> None:
     """Forge a current transcript for every case."""
     tests = kagent_render.Project.open(root).check().tests
-    for path, it in tests.cases.items():
-        content = {"digest": it.digest, "model": "m", "passed": passed, "turns": [{"reply": reply}]}
+    for path, case in tests.cases.items():
+        content = {"digest": case.digest, "model": "m", "passed": passed, "turns": [{"reply": reply}]}
         tests.write(path, yaml.safe_dump(content))
 
 
 def stale(root: Path) -> set[str]:
     cases = kagent_render.Project.open(root).check().tests.cases.values()
-    return {it.agent.removeprefix("agent-team/") for it in cases if it.state != "passed"}
+    return {case.agent.removeprefix("agent-team/") for case in cases if case.state != "passed"}
 
 
 def commit(root: Path) -> None:
@@ -89,7 +89,7 @@ def script(request: ModelRequest) -> Reply:
     if "status update" in request.system:
         return Raw(401) if request.prompt == "down" else "All is well."
     steps = {
-        "logs": [Call("load_skill", {"name": "triage"}), *(Call("pods_log", {"name": it}) for it in "aab")],
+        "logs": [Call("load_skill", {"name": "triage"}), *(Call("pods_log", {"name": pod}) for pod in "aab")],
         "delete": [Call("pods_delete", {"name": "web"})],
         "report": [Call("writer", {"task": "Report."})],
         "outage": [Call("writer", {"task": "down"})],
@@ -152,14 +152,14 @@ def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None
         done = call(
             "test", "--base-url", model.url, "--junit", "report.xml", env={"OPENAI_API_KEY": "my-own-key"}
         )
-        assert "my-own-key" not in repr([it.headers for it in model.requests])
+        assert "my-own-key" not in repr([request.headers for request in model.requests])
         assert done.status == 2, done.out + done.err
         assert "1 passed, 1 failed, 1 without a result; tokens:" in done.out, done.out
         assert (project / TRANSCRIPTS / "outage.yaml").read_text() == kept
         report = ElementTree.parse(project / "report.xml").iter("testcase")
-        assert [[child.tag for child in it] for it in report] == [[], ["failure"], ["error"]]
+        assert [[child.tag for child in testcase] for testcase in report] == [[], ["failure"], ["error"]]
         first = (project / TRANSCRIPTS / "delete.yaml").read_text()
-        reasons = [it.partition(":")[0] for it in yaml.safe_load(first)["failures"]]
+        reasons = [failure.partition(":")[0] for failure in yaml.safe_load(first)["failures"]]
         assert reasons == [
             'no mock for pods_delete {"name"',
             "NotCalled",
@@ -173,9 +173,9 @@ def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None
     assert (done.status, "1 failed" in done.out, "1 already current" in done.out) == (1, True, True)
     assert (project / TRANSCRIPTS / "delete.yaml").read_text() == first
     assert not (project / TRANSCRIPTS / "outage.yaml").exists()
-    assert [it["reason"] for it in run("check", "-o", "json", cwd=project).json["diagnostics"]] == [
-        "TestFailed"
-    ]
+    assert [
+        diagnostic["reason"] for diagnostic in run("check", "-o", "json", cwd=project).json["diagnostics"]
+    ] == ["TestFailed"]
 
 
 @pytest.mark.process
@@ -276,7 +276,7 @@ def test_only_what_the_model_sees_makes_a_transcript_stale(project: Path) -> Non
         text = (project / path).read_text()
         (project / path).write_text(text.replace(old, new))
         assert stale(project) == expected, (path, old)
-        assert all(it.digest for it in kagent_render.Project.open(project).check().tests.cases.values())
+        assert all(case.digest for case in kagent_render.Project.open(project).check().tests.cases.values())
         (project / path).write_text(text)
 
 
@@ -302,16 +302,16 @@ def test_review_shows_behavior_but_a_transcript_decides_nothing(project: Path) -
     edit(project / AGENT, "Say so", "Never say so")
     assert run("render", cwd=project).status == 0
     assert "TranscriptStale" in {
-        it["reason"] for it in run("check", "--strict", "-o", "json", cwd=project).errors
+        error["reason"] for error in run("check", "--strict", "-o", "json", cwd=project).errors
     }
-    statuses = {it["name"]: it["status"] for it in run("diff", "-o", "json", cwd=project).json["tests"]}
+    statuses = {test["name"]: test["status"] for test in run("diff", "-o", "json", cwd=project).json["tests"]}
     assert statuses == {"dropped": "deleted or invalid", "kept": "not rerun"}
     record(project, "<b>Gone.", passed=False)
     for form, reply in (("text", "<b>Gone."), ("markdown", "<b>Gone."), ("html", "&lt;b&gt;Gone.")):
         done = run("diff", "-o", form, "--fail-on", "widening", cwd=project)
         assert done.status == 0
         assert all(
-            it in done.out for it in ("1 test now fails", "passed before", "Fine.", reply, "dropped")
+            text in done.out for text in ("1 test now fails", "passed before", "Fine.", reply, "dropped")
         ), done.out
     edit(project / AGENT, "requireApproval: true", "requireApproval: false")
     assert run("render", cwd=project).status == 0

@@ -29,7 +29,9 @@ async def ask_about_each_word(_engine: EchoEngine, turn: Turn) -> None:
             turn.write("This needs approval.")
         arguments = {"id": 2**53 + 1, "note": "\x1b" + "x" * 600 + "end"}
         raise ApprovalRequiredError([ToolCall(word, word, arguments) for word in turn.text.split()])
-    turn.write(" ".join(f"{it.call.name}={it.approved}{it.reason}" for it in turn.decisions))
+    turn.write(
+        " ".join(f"{decision.call.name}={decision.approved}{decision.reason}" for decision in turn.decisions)
+    )
 
 
 @pytest.fixture(scope="module")

@@ -180,7 +180,7 @@ def test_markdown_keeps_line_breaks_and_long_cells(capsys: pytest.CaptureFixture
 def test_cancel_without_a_running_task_lists_tasks(client: Client) -> None:
     instance = _create()
     task = client.send("red", instance, "hello")
-    assert [it["id"] for it in _json("tasks", instance, "--cancel")["tasks"]] == [task.id]
+    assert [task["id"] for task in _json("tasks", instance, "--cancel")["tasks"]] == [task.id]
 
 
 def test_checkpoint_commands_accept_short_ids_after_the_instance_is_deleted() -> None:

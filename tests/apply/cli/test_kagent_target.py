@@ -86,6 +86,6 @@ def test_run_answers_as_a_kagent_0x_agent(tmp_path: Path, monkeypatch: pytest.Mo
         command = [*_PROGRAM, "run", "clerk", "--base-url", model.url, "-m", "Hello"]
         clerk = subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=180)
     assert (clerk.returncode, clerk.stdout) == (0, "You said: Hello\n"), clerk.stderr
-    assert [it for it in ("kagent-tool-server", "helper", "eraser") if f"`{it}`" not in clerk.stderr] == [
-        "helper"
-    ]
+    assert [
+        name for name in ("kagent-tool-server", "helper", "eraser") if f"`{name}`" not in clerk.stderr
+    ] == ["helper"]

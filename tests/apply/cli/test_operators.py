@@ -62,9 +62,12 @@ class Service:
     def deploy_second_edition_without_the_reviewer(self) -> None:
         self.upstream.commit(agents.without(edition(2), "reviewer"))
         self.components.reload()
-        wanted = {agent(it): revision(it, edition(2)) for it in ("coordinator", "researcher")}
+        wanted = {agent(name): revision(name, edition(2)) for name in ("coordinator", "researcher")}
         until(
-            lambda: {it.agent: it.serving for it in self.components.dependencies.revisions.pairs()} == wanted
+            lambda: (
+                {pair.agent: pair.serving for pair in self.components.dependencies.revisions.pairs()}
+                == wanted
+            )
         )
 
 
@@ -72,7 +75,10 @@ class Service:
 def serving(directory: Path, **given: Any) -> Iterator[Service]:
     tokens = [{"subject": name, "token": name.ljust(40, "7")} for name in ("owner", "other", "operator")]
     listed = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "spec": {"tokens": tokens}}
-    files = {it["subject"]: it["token"] for it in tokens} | {"tokens": json.dumps(listed), "policy": POLICY}
+    files = {entry["subject"]: entry["token"] for entry in tokens} | {
+        "tokens": json.dumps(listed),
+        "policy": POLICY,
+    }
     for name, text in files.items():
         (directory / name).touch(0o600)
         (directory / name).write_text(text)
@@ -96,7 +102,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level("INFO", "kagent_apply.rpc")
-    old, new = (revision("coordinator", edition(it)) for it in (1, 2))
+    old, new = (revision("coordinator", edition(number)) for number in (1, 2))
     with serving(tmp_path) as service:
         outdated, removed = service.create("coordinator"), service.create("reviewer")
         assert service.call("owner", "send", outdated, "gooseberry").status == 0
@@ -134,12 +140,14 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
         assert service.call("owner", "send", removed, "hello").status == 1
         assert service.call("operator", "delete", removed).status == 0
     records = list(map(json.loads, (tmp_path / "audit").read_text().splitlines()))
-    assert [it["target"] for it in records if it.get("dryRun")] == [outdated]
-    on_behalf = {(it["subject"], it["verb"], it["owner"]) for it in records if "owner" in it}
+    assert [record["target"] for record in records if record.get("dryRun")] == [outdated]
+    on_behalf = {
+        (record["subject"], record["verb"], record["owner"]) for record in records if "owner" in record
+    }
     assert on_behalf == {("operator", "update", "owner"), ("operator", "delete", "owner")}
-    logged = [vars(it) for it in caplog.records if hasattr(it, "operator")]
-    assert {(it["operator"], it["owner"], it["instance"]) for it in logged} == {
-        ("operator", "owner", it) for it in (outdated, removed)
+    logged = [vars(record) for record in caplog.records if hasattr(record, "operator")]
+    assert {(record["operator"], record["owner"], record["instance"]) for record in logged} == {
+        ("operator", "owner", instance_id) for instance_id in (outdated, removed)
     }
 
 
@@ -169,7 +177,7 @@ def test_dry_run_is_refused_while_a_task_waits(tmp_path: Path) -> None:
         service.call("owner", "send", instance, "hello")
         service.deploy_second_edition_without_the_reviewer()
         reopen = TASK.update().values(ended_at=None, holder=None)
-        service.components.dependencies.store.database.write(lambda it: it.execute(reopen))
+        service.components.dependencies.store.database.write(lambda transaction: transaction.execute(reopen))
         assert service.call("owner", "update", instance, "--dry-run").status == 1
 
 

@@ -88,7 +88,7 @@ def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest
     assert last.results == [(skill / "SKILL.md").read_text()]
     assert "personal-key" not in repr(model.requests)
     assert sorted(project.rglob("*")) == files
-    assert [it for it in old if not it.directory.exists()] == old[:1]
+    assert [state for state in old if not state.directory.exists()] == old[:1]
     logs = call("logs", re.findall(r"kagent-apply logs (\w+)", second.stderr)[0])
     assert "MODEL_AUTHENTICATION_FAILED" in logs.out
 

@@ -70,14 +70,16 @@ def _kubernetes_server(release: str) -> Path:
 
 def test_upgrade_of_a_real_server_is_reviewed_and_held_back(project: Path) -> None:
     old, new = (
-        ("--mcp", f"cluster={_kubernetes_server(it)}", "--mcp-env", "KUBECONFIG") for it in ("old", "new")
+        ("--mcp", f"cluster={_kubernetes_server(version)}", "--mcp-env", "KUBECONFIG")
+        for version in ("old", "new")
     )
     assert call("tools", "pin", *old).status == 0
     run("render", cwd=project)
     git(project, "add", "-A")
     git(project, "commit", "-qm", "Pin the server")
     pinned = {
-        it["name"]: it["description"] for it in yaml.safe_load((project / PIN).read_text())["spec"]["tools"]
+        tool["name"]: tool["description"]
+        for tool in yaml.safe_load((project / PIN).read_text())["spec"]["tools"]
     }
     assert (call("tools", "check", *old).status, call("tools", "check", *new).status) == (0, 1)
 
@@ -90,7 +92,7 @@ def test_upgrade_of_a_real_server_is_reviewed_and_held_back(project: Path) -> No
     assert offered == {name: text.strip() for name, text in pinned.items() if not name.startswith("helm_")}
     assert "resources_scale" not in repr([request.body for request in model.requests])
     metadata = json.loads(done.stdout)["task"]["metadata"]
-    made = {it["name"]: it for it in metadata[TRANSCRIPT_EXTENSION]["calls"]}
+    made = {call["name"]: call for call in metadata[TRANSCRIPT_EXTENSION]["calls"]}
     assert "https://127.0.0.1:1" in made["configuration_view"]["result"]
     assert "no argument named fieldSelector" in made["pods_list"]["result"]
     assert metadata[DRIFT_KEY] == ["cluster"]
@@ -135,7 +137,7 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
         assert expected in output
     for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
         example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
-        assert len({re.sub(r'"?\w{40,}"?', "", it.read_text()) for it in (path, example)}) == 1, example
+        assert len({re.sub(r'"?\w{40,}"?', "", file.read_text()) for file in (path, example)}) == 1, example
 
     outputs = _follow_tutorial(second, empty, script)
     assert all(text in outputs["kagent-render diff main"] for text in ("Never delete", "Name the cause"))

@@ -31,5 +31,9 @@ def test_every_example_passes_a_strict_check() -> None:
         done = run("check", "--strict", "--offline", "-o", "json", ".", cwd=config.parent)
         # The example for a cluster must fail until its user has set an image.
         expected = ["PlaceholderDigest"] if config.is_relative_to(REPOSITORY / "examples" / "cluster") else []
-        errors = [it["reason"] for it in done.json["diagnostics"] if it["severity"] == "error"]
+        errors = [
+            diagnostic["reason"]
+            for diagnostic in done.json["diagnostics"]
+            if diagnostic["severity"] == "error"
+        ]
         assert (done.status, errors) == (len(expected), expected), f"{config}\n{done.out}{done.err}"

@@ -34,12 +34,12 @@ _RESOURCES = {
 
 def objects(files: Mapping[str, Any], name: str = "") -> list[Object]:
     """Return the rendered objects of all agents or of one, each lock after its ActorTemplates."""
-    paths = [it for it in sorted(files) if it.startswith("rendered/") and f"/incident-{name}" in it]
-    return [yaml.load(files[it], yaml.CSafeLoader) for it in paths if "kustomization" not in it]
+    paths = [path for path in sorted(files) if path.startswith("rendered/") and f"/incident-{name}" in path]
+    return [yaml.load(files[path], yaml.CSafeLoader) for path in paths if "kustomization" not in path]
 
 
 def template_names(values: Iterable[Object]) -> set[str]:
-    return {it["metadata"]["name"] for it in values if it["kind"] != "PreparedRevision"}
+    return {value["metadata"]["name"] for value in values if value["kind"] != "PreparedRevision"}
 
 
 def _path(kind: str, namespace: str = NAMESPACE, name: str = "") -> str:
@@ -92,14 +92,18 @@ class Cluster:
         """Return the conditions of an agent's current generation by type."""
         value = self.revision(name, namespace)
         is_current = value["status"]["observedGeneration"] == value["metadata"]["generation"]
-        return {it["type"]: it for it in value["status"]["conditions"]} if is_current else {}
+        return (
+            {condition["type"]: condition for condition in value["status"]["conditions"]}
+            if is_current
+            else {}
+        )
 
     def reason(self, name: str) -> str:
         """Return the reason of an agent's `Ready` condition, or "" if it has not been observed."""
         return str(self.conditions(name).get("Ready", {}).get("reason", ""))
 
     def actor_templates(self) -> set[str]:
-        return {it["metadata"]["name"] for it in self.get("ActorTemplate", "")["items"]}
+        return {template["metadata"]["name"] for template in self.get("ActorTemplate", "")["items"]}
 
 
 @dataclass

@@ -17,7 +17,11 @@ def running_cluster() -> Iterator[Cluster]:
     """Start an API server, and apply the CRDs and kagent-apply's objects from `examples/cluster`."""
     example = REPOSITORY / "examples/cluster"
     # Substrate 1.0's WorkerPool CRD is not available, and kubectl needs the CRD of every object it is given.
-    service = [it for it in build(example / "platform") if it["metadata"]["name"].startswith("kagent-apply")]
+    service = [
+        manifest
+        for manifest in build(example / "platform")
+        if manifest["metadata"]["name"].startswith("kagent-apply")
+    ]
     with ApiServer() as server:
         for definition in (*shipped_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             server.define(definition)

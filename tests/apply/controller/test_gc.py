@@ -116,15 +116,15 @@ def test_outage_restarts_the_grace_period(
 @pytest.mark.parametrize(
     "change",
     [
-        lambda it: it["metadata"]["labels"].pop("app.kubernetes.io/managed-by"),
-        lambda it: it["metadata"]["labels"].update({"kagent.dev/revision": "0" * 12}),
-        lambda it: it["metadata"]["labels"].update({"kagent.dev/harness": "other"}),
-        lambda it: it["metadata"]["annotations"].pop("kustomize.toolkit.fluxcd.io/prune"),
-        lambda it: it["metadata"]["annotations"].pop("argocd.argoproj.io/sync-options"),
-        lambda it: it["metadata"].update(namespace="other"),
-        lambda it: it["metadata"].update(name="incident-reviewer-python-runtime-0123456789ab"),
-        lambda it: it["spec"].update(sandboxClass="microvm"),
-        lambda it: it["spec"].update(size=float("inf")),
+        lambda template: template["metadata"]["labels"].pop("app.kubernetes.io/managed-by"),
+        lambda template: template["metadata"]["labels"].update({"kagent.dev/revision": "0" * 12}),
+        lambda template: template["metadata"]["labels"].update({"kagent.dev/harness": "other"}),
+        lambda template: template["metadata"]["annotations"].pop("kustomize.toolkit.fluxcd.io/prune"),
+        lambda template: template["metadata"]["annotations"].pop("argocd.argoproj.io/sync-options"),
+        lambda template: template["metadata"].update(namespace="other"),
+        lambda template: template["metadata"].update(name="incident-reviewer-python-runtime-0123456789ab"),
+        lambda template: template["spec"].update(sandboxClass="microvm"),
+        lambda template: template["spec"].update(size=float("inf")),
     ],
 )
 def test_only_protected_output_of_the_renderer_has_an_owner(change: Callable[[Object], object]) -> None:

@@ -27,11 +27,11 @@ pytestmark = pytest.mark.server
 
 
 def statuses(cluster: Cluster, name: str) -> dict[str, str]:
-    return {kind: it["status"] for kind, it in cluster.conditions(name).items()}
+    return {kind: condition["status"] for kind, condition in cluster.conditions(name).items()}
 
 
 def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, tmp_path: Path) -> None:
-    old, new = (revision("reviewer", edition(it)) for it in (1, 2))
+    old, new = (revision("reviewer", edition(number)) for number in (1, 2))
     cluster.apply(objects(edition(1), "reviewer"))
     assert cluster.revision("reviewer")["status"] == {"observedGeneration": -1}  # Flux keeps waiting.
     replica = Replica(cluster, tmp_path).run()
@@ -79,8 +79,16 @@ def _foreign_secret(lock: Lock) -> Lock:
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
     "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
     "missing field": (lambda _, lock: lock["spec"].pop("target"), "Accepted", "`spec.target` is missing"),
-    "image": (lambda it, _: it["spec"]["containers"][0].update(image="evil"), "ResolvedRefs", "spec digest"),
-    "atespace": (lambda it, _: it["spec"]["metadata"].update(atespace="other"), "ResolvedRefs", "modified"),
+    "image": (
+        lambda template, _: template["spec"]["containers"][0].update(image="evil"),
+        "ResolvedRefs",
+        "spec digest",
+    ),
+    "atespace": (
+        lambda template, _: template["spec"]["metadata"].update(atespace="other"),
+        "ResolvedRefs",
+        "modified",
+    ),
     "foreign secret": (
         lambda _, lock: lock.update(objects(edited(edition(2), sealed("reviewer", _foreign_secret)))[-1]),
         "ResolvedRefs",
@@ -100,11 +108,11 @@ def test_tampered_revision_is_never_served(cluster: Cluster, tmp_path: Path, cas
 
     assert replica.run().serving("reviewer") == revision("reviewer", edition(1))
     found = cluster.conditions("reviewer")
-    assert [found[it]["status"] for it in (condition, "Ready", "Stalled")] == ["False", "False", "True"]
+    assert [found[kind]["status"] for kind in (condition, "Ready", "Stalled")] == ["False", "False", "True"]
     assert message in found["Ready"]["message"]
     assert cluster.revision("reviewer")["status"]["servingRevision"] == replica.serving("reviewer")
     fresh = Replica(cluster, tmp_path / "new").run()
-    assert agent("reviewer") in {it.agent for it in fresh.controller.index.pairs()}  # It was not removed.
+    assert agent("reviewer") in {pair.agent for pair in fresh.controller.index.pairs()}  # It was not removed.
     assert (fresh.serving("reviewer"), cluster.reason("researcher")) == ("", "Ready")
 
 
@@ -115,7 +123,7 @@ def test_output_that_was_moved_to_another_namespace_is_rejected(cluster: Cluster
     cluster.apply([*moved, *objects(edition(1), "researcher")])
 
     limited = Replica(cluster, tmp_path / "limited", namespaces=(NAMESPACE,)).run()
-    assert [it.agent for it in limited.controller.index.pairs()] == [agent("researcher")]
+    assert [pair.agent for pair in limited.controller.index.pairs()] == [agent("researcher")]
     assert cluster.conditions("reviewer", "other") == {}
 
     (pair,) = Replica(cluster, tmp_path / "all").run().controller.index.pairs("other")

@@ -42,7 +42,7 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         instance = server.reply("create", *AGENT)["agentInstance"]
         return instance["id"], instance["preparedRevision"]
 
-    old, new = (revision("coordinator", edition(it)) for it in (1, 2))
+    old, new = (revision("coordinator", edition(number)) for number in (1, 2))
     repository = commit(write(tmp_path / "repository", edition(1)))
     flags = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo")
     with running(tmp_path / "run", "--repo", str(repository), *flags) as server:

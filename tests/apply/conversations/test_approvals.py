@@ -36,7 +36,11 @@ async def test_waiting_task_survives_restarts_and_suspension(h: Harness) -> None
 
     done = await h.wait(task.id)
     assert (outcome(done), reply_text(done)) == ("COMPLETED", "ask delete\n\ndelete")
-    assert [it.role for it in done.history] == [a2a_pb2.ROLE_USER, a2a_pb2.ROLE_AGENT, a2a_pb2.ROLE_USER]
+    assert [message.role for message in done.history] == [
+        a2a_pb2.ROLE_USER,
+        a2a_pb2.ROLE_AGENT,
+        a2a_pb2.ROLE_USER,
+    ]
     replay = [event_number(event) async for event in h.gateway.follow(h.instance, task.id, after=0)]
     assert replay == [1, 2, 3, 4, 5, 6]
 
@@ -71,7 +75,9 @@ async def test_one_of_several_answers_wins_and_can_be_repeated(h: Harness) -> No
     task = await h.ask("ask ask delete")
     replicas = [h.gateway, await h.replica()] * 3
     sends = [replica.send(h.instance, approval(task)) for replica in replicas]
-    [won] = [it for it in await asyncio.gather(*sends, return_exceptions=True) if isinstance(it, Task)]
+    [won] = [
+        answer for answer in await asyncio.gather(*sends, return_exceptions=True) if isinstance(answer, Task)
+    ]
     second = await h.wait(task.id)
     assert await h.gateway.send(h.instance, won.history[-1]) == second
     assert await rejection(h.gateway.send(h.instance, approval(task))) == "INVALID_REQUEST"
@@ -150,5 +156,5 @@ async def test_plain_a2a_agent_can_ask_a_question(h: Harness) -> None:
     task = await h.ask("Weather?")
     await h.gateway.send(h.instance, message("Oslo", task_id=task.id))
     done = await h.wait(task.id)
-    assert [it.parts[0].text for it in done.history] == ["Weather?", "Which city?", "Oslo"]
+    assert [message.parts[0].text for message in done.history] == ["Weather?", "Which city?", "Oslo"]
     assert (outcome(done), reply_text(done)) == ("COMPLETED", "Oslo")

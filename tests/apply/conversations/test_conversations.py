@@ -54,7 +54,9 @@ async def test_concurrent_messages_open_one_task(h: Harness) -> None:
     replicas = [h.gateway, await h.replica()] * 4
     sends = [replica.send(h.instance, message("wait")) for replica in replicas]
     results = await asyncio.gather(*sends, return_exceptions=True)
-    assert [it.reason for it in results if isinstance(it, ConversationError)] == ["TASK_IN_PROGRESS"] * 7
+    assert [result.reason for result in results if isinstance(result, ConversationError)] == [
+        "TASK_IN_PROGRESS"
+    ] * 7
 
 
 @with_harness
@@ -370,7 +372,7 @@ async def test_stalled_subscriber_delays_nobody_and_catches_up(h: Harness) -> No
     stalled = h.gateway.follow(h.instance, task, after=0)
     await anext(stalled)
     others = asyncio.gather(
-        *[numbers(it.follow(h.instance, task, after=1)) for it in (h.gateway, await h.replica())]
+        *[numbers(gateway.follow(h.instance, task, after=1)) for gateway in (h.gateway, await h.replica())]
     )
     for number in range(300):
         h.engine.turns["wait"].report(Activity(str(number), "tool", "search", "started"))

@@ -50,7 +50,7 @@ def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Pa
 def _templates(deployment: Deployment, instance: str) -> set[str]:
     """Return the ActorTemplates of an instance's actors, according to the backend."""
     if control := deployment.server.control:
-        return {it.actor_template.name for (_, name), it in control.actors.items() if instance in name}
+        return {actor.actor_template.name for (_, name), actor in control.actors.items() if instance in name}
     records = deployment.backend.glob(f"actors/*{instance}*/actor.json")
     return {json.loads(path.read_text())["template"] for path in records}
 
@@ -73,7 +73,9 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
 
     def is_served(revision: str) -> bool:
         pairs = deployment.client.list_revisions(NAMESPACE).pairs
-        return all(it.serving == it.committed for it in pairs) and revision in {it.serving for it in pairs}
+        return all(pair.serving == pair.committed for pair in pairs) and revision in {
+            pair.serving for pair in pairs
+        }
 
     def update(following: int) -> None:
         try:
@@ -101,4 +103,6 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
     )  # Three writes, and for each member a suspend, a move and its egress policy.
     assert history(deployment.client, instance) == sent
     tasks = reversed(deployment.client.list_tasks(NAMESPACE, instance).tasks)
-    assert [deployment.client.get_turn(NAMESPACE, instance, it.id)["revision"] for it in tasks] == revisions
+    assert [
+        deployment.client.get_turn(NAMESPACE, instance, task.id)["revision"] for task in tasks
+    ] == revisions

@@ -35,7 +35,7 @@ def old() -> PreparedRevision:
 
 @pytest.fixture(scope="module")
 def new(old: PreparedRevision) -> PreparedRevision:
-    members = tuple(replace(it, actor_template=f"new-{it.actor_template}") for it in old.members)
+    members = tuple(replace(member, actor_template=f"new-{member.actor_template}") for member in old.members)
     return replace(old, revision=f"sha256:{'1' * 64}", members=members)
 
 
@@ -67,7 +67,7 @@ def test_other_engine_or_dedicated_agents_are_refused(
 ) -> None:
     preview = Preview(old)
     with _serving(tmp_path, preview) as (server, client, name):
-        for members in (new.members[:1], tuple(replace(it, adapter="codex") for it in new.members)):
+        for members in (new.members[:1], tuple(replace(member, adapter="codex") for member in new.members)):
             preview.revision = replace(new, members=members)
             with pytest.raises(OperationError) as refused:
                 server.update("local", name)
@@ -103,4 +103,4 @@ def test_restart_completes_an_update_that_moved_only_one_actor(
         assert until(accepts_message)
         assert (count_moved(), client.get(_NAMESPACE, name.id).prepared_revision) == (2, new.revision)
     with closing(open_store(store_url(Settings(), tmp_path))) as store:
-        assert set(store.actor_templates()[_NAMESPACE]) == {it.actor_template for it in new.members}
+        assert set(store.actor_templates()[_NAMESPACE]) == {member.actor_template for member in new.members}

@@ -26,7 +26,9 @@ def test_enum_values_match_protobuf(name: str) -> None:
     values: Any = agent_instances_pb2.DESCRIPTOR.enum_types_by_name[name].values[1:]
     inside = {member.name: member.value for member in ENUMS[name]}
     prefix = values[0].name.removesuffix(next(iter(inside)))
-    inside = {name: it for name, it in inside.items() if name not in ("CHECKPOINT", "UPDATE")}  # not shown
+    inside = {
+        name: number for name, number in inside.items() if name not in ("CHECKPOINT", "UPDATE")
+    }  # not shown
     assert {value.name.removeprefix(prefix): value.number for value in values} == inside
 
 

@@ -43,7 +43,9 @@ class Outcome:
         self.text = protocol.reply_text(task)
         self.failure = protocol.read_failure(task.status) or protocol.Failure("", "")
         activities = [
-            it for event in self.events if (it := protocol.read_activity(event.status_update.status))
+            activity
+            for event in self.events
+            if (activity := protocol.read_activity(event.status_update.status))
         ]
         self.notices = [each.detail for each in activities if each.kind == "notice"]
         self.usage = read_usage(task.metadata).payload()

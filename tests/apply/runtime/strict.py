@@ -186,8 +186,8 @@ def _check(api: str, prompt: Prompt) -> None:
         assert re.fullmatch(r"[A-Za-z_][\w-]{0,63}", name, re.ASCII), "invalid tool name"
         assert schema["type"] == "object", "a schema must be an object"
         assert not schema.keys() & {"anyOf", "oneOf", "allOf", "not", "enum"}, "invalid top-level keyword"
-        arrays = (it for it in schema["properties"].values() if it.get("type") == "array")
-        assert all("items" in it for it in arrays), "an array needs `items`"
+        arrays = (field for field in schema["properties"].values() if field.get("type") == "array")
+        assert all("items" in array for array in arrays), "an array needs `items`"
         if api in ("anthropic", "bedrock"):
             Draft202012Validator.check_schema(schema)
             assert all(re.fullmatch(r"[\w.-]{1,64}", key, re.ASCII) for key in schema["properties"]), (
@@ -216,12 +216,12 @@ def _gemini_events(items: Sequence[str | Call]) -> Iterator[str]:
     def chunk(parts: list[Any], **end: str) -> str:
         return f"data: {json.dumps({'candidates': [{'content': {'role': 'model', 'parts': parts}, **end}]})}"
 
-    for it in items:
+    for item in items:
         yield chunk(
             [
-                {"text": it}
-                if isinstance(it, str)
-                else {"functionCall": {"name": it.name, "args": it.arguments}}
+                {"text": item}
+                if isinstance(item, str)
+                else {"functionCall": {"name": item.name, "args": item.arguments}}
             ]
         )
     yield chunk([{"text": ""}], finishReason="STOP")

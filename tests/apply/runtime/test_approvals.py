@@ -60,7 +60,9 @@ def environment(model: ScriptedModel, server: McpServer, /, **changes: Any) -> d
 def answer(caller: Caller, waiting: Outcome, *approved: str) -> Outcome:
     """Approve the calls whose `task` argument is in `approved`, and deny the others."""
     calls = pending_calls(waiting.task.status)
-    message = answer_message([Decision(it, it.arguments["task"] in approved, "Too risky.") for it in calls])
+    message = answer_message(
+        [Decision(call, call.arguments["task"] in approved, "Too risky.") for call in calls]
+    )
     message.task_id = waiting.task.id
     return Outcome(caller.send(message, after=len(waiting.events)))
 
@@ -76,7 +78,7 @@ def test_each_call_runs_once_across_a_restart(
     with running(env, tmp_path) as caller:
         waiting = caller.ask("read:a delete:b delete:c helper:delete:d helper:delete:e")
     calls = pending_calls(waiting.task.status)
-    assert [(it.agent, it.arguments["task"]) for it in calls] == [("", "b"), ("", "c"), ("helper", "d")]
+    assert [(call.agent, call.arguments["task"]) for call in calls] == [("", "b"), ("", "c"), ("helper", "d")]
     assert tasks_run(server) == ["a"]
 
     with running(env, tmp_path) as caller:

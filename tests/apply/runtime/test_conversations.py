@@ -49,7 +49,9 @@ def answering(*answers: Answer) -> Any:
 
 def chunks(*deltas: dict[str, Any], finish: str | None = "stop", done: bool = True) -> Raw:
     choices = [{"index": 0, "delta": delta} for delta in deltas] + [{"delta": {}, "finish_reason": finish}]
-    events = [json.dumps({"id": "1", "model": "m", "choices": [it]}) for it in choices] + ["[DONE]"] * done
+    events = [json.dumps({"id": "1", "model": "m", "choices": [choice]}) for choice in choices] + [
+        "[DONE]"
+    ] * done
     return Raw(200, "".join(f"data: {event}\n\n" for event in events), "text/event-stream")
 
 
@@ -69,7 +71,9 @@ def test_conversation_outgrows_the_context_window(world: World, tmp_path: Path, 
 
 
 def test_overflow_in_unknown_words_costs_no_turn_even_without_a_summary(world: World, tmp_path: Path) -> None:
-    world.provider.script = lambda it: error(400) if it.is_summary or len(it.parts) > 6 else "Fine. " * 100
+    world.provider.script = lambda prompt: (
+        error(400) if prompt.is_summary or len(prompt.parts) > 6 else "Fine. " * 100
+    )
     with world.run(tmp_path) as actor:
         assert [bool(actor.ask().failure.reason) for _ in range(5)] == [False] * 5
     assert any("were removed" in prompt.texts("user")[0] for prompt in world.provider.prompts)
@@ -81,7 +85,7 @@ def test_huge_result_is_cut_and_earlier_turns_stay(world: World, tmp_path: Path,
     with world.run(tmp_path) as actor:
         actor.reply("I am Ada.")
         actor.reply(prompt)
-    result = next(it.results[0] for it in world.provider.prompts if it.results)
+    result = next(prompt.results[0] for prompt in world.provider.prompts if prompt.results)
     head, _, rest = result.partition("\n[… ")
     missing, _, tail = rest.partition(" characters were left out …]\n")
     assert (head[:6], len(head) + int(missing) + len(tail), tail[-4:]) == ("start ", 700_010, " end")
@@ -93,7 +97,7 @@ def test_compaction_by_interval(world: World, tmp_path: Path) -> None:
     settings = {"interval": 2, "overlap_size": 1, "model": summarizer, "prompt_template": template}
     with world.run(tmp_path, compaction=settings) as actor:
         assert [bool(actor.ask(f"turn{number}").notices) for number in range(6)] == [0, 0, 1, 0, 1, 0]
-    assert [it.text for it in world.provider.prompts if it.body["model"] == "small"] == [
+    assert [prompt.text for prompt in world.provider.prompts if prompt.body["model"] == "small"] == [
         "Summarize this: User: turn0\nAssistant: Hi",
         "Summarize this: Hi\nUser: turn1\nAssistant: Hi\nUser: turn2\nAssistant: Hi",
     ]
@@ -245,12 +249,17 @@ def test_any_tool_works_with_any_provider(world: World, tmp_path: Path, api: str
         "tree": {"properties": {"root": {"$ref": "#/$defs/node"}}, "$defs": {"node": node}},
         **{name: {} for name in ("a.b", "a_b", "1st", "helper", "x" * 127 + "a", "x" * 127 + "b")},
     }
-    world.server.tools = {name: {"inputSchema": {"type": "object", **it}} for name, it in schemas.items()}
-    world.provider.script = lambda it: "Done." if it.results else [Call(name) for name in it.tools]
+    world.server.tools = {
+        name: {"inputSchema": {"type": "object", **schema}} for name, schema in schemas.items()
+    }
+    world.provider.script = lambda prompt: (
+        "Done." if prompt.results else [Call(name) for name in prompt.tools]
+    )
     with session_server() as other:
         other.tools = {"labels": {}}
         servers = [
-            {"name": name, "params": {"url": it.url}} for name, it in (("prod", world.server), ("dev", other))
+            {"name": name, "params": {"url": server.url}}
+            for name, server in (("prod", world.server), ("dev", other))
         ]
         with world.run(tmp_path, api, http_tools=servers) as actor:
             outcome = actor.ask()
@@ -265,13 +274,13 @@ def test_pattern_that_local_servers_cannot_compile_becomes_a_description(
     world: World, tmp_path: Path
 ) -> None:
     patterns = {"escape": r"^\d+$", "lookahead": "^(?!a).+$", "plain": "^[0-9]+$"}
-    properties = {name: {"type": "string", "pattern": it} for name, it in patterns.items()}
+    properties = {name: {"type": "string", "pattern": pattern} for name, pattern in patterns.items()}
     world.server.tools = {"find": {"inputSchema": {"type": "object", "properties": properties}}}
     world.provider.script = lambda _: "Done."
     with world.run(tmp_path, http_tools=[{"name": "prod", "params": {"url": world.server.url}}]) as actor:
         actor.ask()
     sent = world.last.tools["find"][1]["properties"]
-    assert {name: it.get("pattern") for name, it in sent.items()} == dict.fromkeys(patterns) | {
+    assert {name: field.get("pattern") for name, field in sent.items()} == dict.fromkeys(patterns) | {
         "plain": "^[0-9]+$"
     }
     assert all(patterns[name] in sent[name]["description"] for name in ("escape", "lookahead"))
@@ -281,7 +290,9 @@ def test_session_lasts_across_turns_and_approvals_but_not_into_a_fork(world: Wor
     with world.run(tmp_path) as actor:
         actor.reply("helper:read:select")
         waiting = actor.ask("delete:pods")
-        assert [(it.server, it.name) for it in pending_calls(waiting.task.status)] == [("cluster", "delete")]
+        assert [(call.server, call.name) for call in pending_calls(waiting.task.status)] == [
+            ("cluster", "delete")
+        ]
         assert actor.decide(waiting, True).text == "did pods"
         forked = message("read:fork")
         forked.context_id = "fork"

@@ -31,7 +31,10 @@ SOURCE = TESTS / "oracles/mcp-servers"
 def listening(name: str, *command: str | Path) -> Iterator[dict[str, Any]]:
     """Run a server on the port `{port}` or `$PORT`, and yield an agent's binding for it."""
     port = free_port()
-    arguments, env = [str(it).format(port=port) for it in command], {**os.environ, "PORT": str(port)}
+    arguments, env = (
+        [str(argument).format(port=port) for argument in command],
+        {**os.environ, "PORT": str(port)},
+    )
 
     def is_listening() -> bool:
         assert process.poll() is None, f"the {name} server exited"

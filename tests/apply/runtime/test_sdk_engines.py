@@ -149,12 +149,15 @@ def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_pat
         "Help": [Call("fetch"), skill, Call("judge", {"task": "from the helper"})],
     }
     calls["Hello"].append(Call("helper", {"task": "Help"}))
-    with project.run(tmp_path, lambda it: [] if it.results else calls[it.prompt]) as actor:
+    with project.run(tmp_path, lambda request: [] if request.results else calls[request.prompt]) as actor:
         outcome = actor.ask()
     assert not outcome.failure.reason, "a model may end without text after its work"
-    assert [(it["model"], it["totalTokens"]) for it in outcome.usage["models"]] == [
-        (MODELS[project.engine], 2 * sum(it.body["model"] != "small" for it in project.model.requests)),
-        ("small", 2 * sum(it.body["model"] == "small" for it in project.model.requests)),
+    assert [(usage["model"], usage["totalTokens"]) for usage in outcome.usage["models"]] == [
+        (
+            MODELS[project.engine],
+            2 * sum(request.body["model"] != "small" for request in project.model.requests),
+        ),
+        ("small", 2 * sum(request.body["model"] == "small" for request in project.model.requests)),
     ]
     lead, helper = project.model.requests[:2]
     assert (lead.system.splitlines()[-1], lead.body["model"]) == ("I am lead", MODELS[project.engine])
@@ -170,7 +173,9 @@ def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_pat
         "from the lead",
         "finished",
     ]
-    results = {it.body["model"]: it.results for it in project.model.requests if it.results}
+    results = {
+        request.body["model"]: request.results for request in project.model.requests if request.results
+    }
     for text, result in zip(expected, results["small"] + results[lead.body["model"]], strict=True):
         assert text in result
     assert len(results[lead.body["model"]][0]) > MAX_RESULT_LENGTH, "the CLI must not cut a result again"
@@ -320,7 +325,7 @@ def test_model_error_fails_only_that_task(
         ]
         assert actor.reply() == "Hi"
     port = str(project.model.server_port)
-    assert [f"{it.reason}: {it.message}".replace(port, "PORT") for it in failures] == snapshot
+    assert [f"{failure.reason}: {failure.message}".replace(port, "PORT") for failure in failures] == snapshot
     assert len(project.tools.calls) == 4
     saved = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
     assert not [secret for secret in (KEY, "key-of-the-server", TOKEN) if secret.encode() in saved]

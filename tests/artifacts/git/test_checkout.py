@@ -89,7 +89,9 @@ def filtering_server(objects: Objects) -> Answer:
 
     def answer(request: bytes) -> bytes:
         chosen = Objects()
-        by_id = any(f"want {name}".encode() in request for name, it in objects.held.items() if it[0] == BLOB)
+        by_id = any(
+            f"want {name}".encode() in request for name, stored in objects.held.items() if stored[0] == BLOB
+        )
         for name, (kind, data) in objects.held.items():
             if f"want {name}".encode() in request or not (by_id or kind == BLOB):
                 chosen.add(kind, data)
@@ -154,7 +156,9 @@ def test_rejects_non_utf8_names(server: ScriptedServer) -> None:
 def test_rejects_invalid_tree(entries: list[bytes], server: ScriptedServer) -> None:
     objects = Objects()
     blob = bytes.fromhex(objects.add(BLOB, b"x"))
-    fetch_tree_error(server, objects, objects.add(TREE, b"".join(b"%b\0%b" % (it, blob) for it in entries)))
+    fetch_tree_error(
+        server, objects, objects.add(TREE, b"".join(b"%b\0%b" % (entry, blob) for entry in entries))
+    )
 
 
 def test_rejects_tree_bomb(server: ScriptedServer) -> None:

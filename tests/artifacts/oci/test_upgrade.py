@@ -220,7 +220,9 @@ def test_edits_json_manifests(root: Path, push: Push, remote: tuple[str, Reposit
     image = push("runtime", "one")
     edit(root / HARNESS, PLACEHOLDER, tag_of(image))
     add_skill(root, f"{{git: {{url: '{url}', commit: main}}}}")
-    items = [it for name in (HARNESS, AGENT) for it in yaml.safe_load_all((root / name).read_text())]
+    items = [
+        manifest for name in (HARNESS, AGENT) for manifest in yaml.safe_load_all((root / name).read_text())
+    ]
     shutil.rmtree(root / "agents")
     text = json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, separators=(",", ":"))
     (root / "a.json").write_text(text)
@@ -238,7 +240,7 @@ def test_migrate_writes_pins_that_upgrade_moves(
     credentials: pytest.MonkeyPatch,
 ) -> None:
     repository = remote[1]
-    url, endpoint = (it.replace("127.0.0.1", "localhost") for it in (remote[0], s3_server.endpoint))
+    url, endpoint = (url.replace("127.0.0.1", "localhost") for url in (remote[0], s3_server.endpoint))
     credentials.setenv("KAGENT_TRUSTED_ORIGINS", endpoint)
     credentials.setenv("NO_PROXY", "127.0.0.1,localhost")
 
@@ -260,10 +262,10 @@ def test_migrate_writes_pins_that_upgrade_moves(
     artifacts = {"oci": {"insecure": [pins[0].partition("/")[0]]}, "s3": {"endpoint": endpoint}}
     append(root / "kagent-render.yaml", f"  artifacts: {json.dumps(artifacts)}\n")
     samples.migrate(root)
-    assert [it for it in pins if it not in (root / "agents.yaml").read_text()] == []
+    assert [pin for pin in pins if pin not in (root / "agents.yaml").read_text()] == []
     pins = publish(1)
     upgrade(root)
-    assert [it for it in pins if it not in (root / "agents.yaml").read_text()] == []
+    assert [pin for pin in pins if pin not in (root / "agents.yaml").read_text()] == []
 
 
 def test_edits_helm_values(root: Path, push: Push) -> None:
@@ -316,6 +318,10 @@ def test_renovate_patterns_match_written_pins(root: Path, push: Push, remote: tu
     text = (root / HARNESS).read_text() + (root / AGENT).read_text()
     *_, block = code_blocks(read_page("docs/guides/upgrading.md"))
     patterns = [
-        it["matchStrings"][0].replace("(?<", "(?P<") for it in json.loads(block.text)["customManagers"]
+        manager["matchStrings"][0].replace("(?<", "(?P<")
+        for manager in json.loads(block.text)["customManagers"]
     ]
-    assert [match["currentValue"] for it in patterns for match in re.finditer(it, text)] == ["v1", "main"]
+    assert [match["currentValue"] for pattern in patterns for match in re.finditer(pattern, text)] == [
+        "v1",
+        "main",
+    ]

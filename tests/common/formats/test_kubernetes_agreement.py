@@ -76,7 +76,7 @@ def test_generated_yaml_matches_kubernetes(seed: int, lenient: bool) -> None:
     texts = [maker.text() for _ in range(TEXTS)]
     read = 0
     # Go's strict mode rejects a key that overrides a `<<` merge. kubectl and the reader accept it.
-    merges = [it for it in texts if "<<" in it]
+    merges = [text for text in texts if "<<" in text]
     merged = dict(zip(merges, parse_with_go(merges, lenient=True), strict=True))
     for text, answer in zip(texts, parse_with_go(texts, lenient=lenient), strict=True):
         value, error = try_parse(text, strict=not lenient)

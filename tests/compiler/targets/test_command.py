@@ -62,4 +62,4 @@ def test_reports_a_container_that_cannot_start(
     tmp_path: Path, target: str, layer: Overrides, expected: tuple[str, str]
 ) -> None:
     plan = Project.open(write_shop(tmp_path, PAUSE, layer, target=target)).plan()
-    assert [(it.severity.value, it.field) for it in plan.diagnostics] == [expected]
+    assert [(diagnostic.severity.value, diagnostic.field) for diagnostic in plan.diagnostics] == [expected]

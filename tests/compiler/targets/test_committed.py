@@ -59,4 +59,6 @@ def test_rejects_another_spelling_of_a_credential() -> None:
 def test_substrate_rules_report_what_only_substrate_checks() -> None:
     assert not list(check_limits(read_template(TEMPLATE)))
     template = read_template(with_field(TEMPLATE, "containers.0.volumeMounts.0.mountPath", "/proc"))
-    assert [it.field for it in check_limits(template)] == [("containers", 0, "volumeMounts", 0, "mountPath")]
+    assert [diagnostic.field for diagnostic in check_limits(template)] == [
+        ("containers", 0, "volumeMounts", 0, "mountPath")
+    ]

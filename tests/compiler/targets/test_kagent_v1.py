@@ -84,7 +84,7 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
     assert "kagent/v1" in run("generate", cwd=tmp_path).err
     edit(tmp_path / "root.yaml", "Sell.", "Buy.")
     stale = run("check", "-o", "json", cwd=tmp_path).errors
-    assert [(it["reason"], it["field"]) for it in stale] == [("LockStale", "spec.systemPrompt")]
+    assert [(error["reason"], error["field"]) for error in stale] == [("LockStale", "spec.systemPrompt")]
 
 
 def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
@@ -93,7 +93,10 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
         for name in ("model", "second")
     }
     lock = render(write_shop(tmp_path, MEMORY, models))
-    hosts = {it["name"]: [header["hostname"] for header in it["bindings"]] for it in lock["credentials"]}
+    hosts = {
+        credential["name"]: [header["hostname"] for header in credential["bindings"]]
+        for credential in lock["credentials"]
+    }
     assert hosts == {"model": ["model.example.com"], "second": ["second.example.com"]}
     assert lock["egress"][0]["origins"] == [
         "http://kagent-controller.kagent.svc.cluster.local:8083",
@@ -123,7 +126,9 @@ def test_endpoints_that_only_stock_runtimes_call(
     model: Overrides = {"model": {"provider": provider, "model": "m:cloud", provider.lower(): block}}
     lock = render(write_shop(tmp_path, model))
     assert lock["egress"][0]["origins"][1:] == [f"https://{host}:443", "https://parcels.example.com:443"]
-    assert [(it["hostname"], it["header"]) for it in lock["credentials"][0]["bindings"]] == [(host, header)]
+    assert [(binding["hostname"], binding["header"]) for binding in lock["credentials"][0]["bindings"]] == [
+        (host, header)
+    ]
     (error,) = run("render", "-o", "json", cwd=write_shop(tmp_path, model, target="ateapi/v1")).errors
     assert error["reason"] == "CapabilityUnsupported"
 
@@ -146,7 +151,7 @@ def test_sandbox_template_is_locked(tmp_path: Path) -> None:
 def test_variable_in_mcp_connection_is_rejected(tmp_path: Path, layer: Overrides) -> None:
     server = {"url": "https://mcp.example.com/${KEY}", "headersFrom": [{"name": "X-A", "value": "${KEY}"}]}
     errors = run("render", "-o", "json", cwd=write_shop(tmp_path, {"orders": server}, TOOLS, layer)).errors
-    assert {(it["reason"], it["field"]) for it in errors} == {
+    assert {(error["reason"], error["field"]) for error in errors} == {
         ("CapabilityUnsupported", "spec.url"),
         ("CapabilityUnsupported", "spec.headersFrom[0]"),
     }
@@ -248,7 +253,9 @@ def test_reports_what_the_controller_rejects_or_ignores(
     tmp_path: Path, layers: list[Overrides], reason: str, field: str, snapshot: SnapshotAssertion
 ) -> None:
     plan = Project.open(write_shop(tmp_path, *layers)).plan()
-    assert [(it.reason, it.field) for it in plan.diagnostics] == [(reason, f"spec.{field}")]
+    assert [(diagnostic.reason, diagnostic.field) for diagnostic in plan.diagnostics] == [
+        (reason, f"spec.{field}")
+    ]
     assert plan.writable == (reason == "FieldIgnored")
     assert (plan.diagnostics[0].message, plan.diagnostics[0].hint) == snapshot
 
@@ -256,13 +263,15 @@ def test_reports_what_the_controller_rejects_or_ignores(
 def test_rejects_model_of_an_earlier_api(tmp_path: Path) -> None:
     edit(write_shop(tmp_path) / "model.yaml", "api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")
     errors = run("render", "-o", "json", cwd=tmp_path).errors
-    assert [(it["reason"], it["field"]) for it in errors] == [(UNSUPPORTED, "apiVersion")]
+    assert [(error["reason"], error["field"]) for error in errors] == [(UNSUPPORTED, "apiVersion")]
 
 
 def test_preview_warns_about_memory_and_cannot_be_written(tmp_path: Path) -> None:
     render(write_shop(tmp_path, MEMORY))
     plan = Project.open(tmp_path).preview()
-    assert [(it.severity, it.field) for it in plan.diagnostics] == [("warning", "spec.kagent.memory")]
+    assert [(diagnostic.severity, diagnostic.field) for diagnostic in plan.diagnostics] == [
+        ("warning", "spec.kagent.memory")
+    ]
     assert len(plan.revision(PAIR).manifests) == 1
     with pytest.raises(RenderError):
         plan.write()

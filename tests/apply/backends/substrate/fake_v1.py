@@ -196,7 +196,7 @@ class V1Control(FakeControl):
         if sent.source_tag != actor.source_tag:
             raise StatusError("INVALID_ARGUMENT", "actor.source_tag: field is immutable")
         if sent.actor_template != actor.actor_template:
-            old, new = (self.templates.get(_key(it.actor_template)) for it in (actor, sent))
+            old, new = (self.templates.get(_key(version.actor_template)) for version in (actor, sent))
             if actor.status.state != SUSPENDED:
                 raise StatusError("FAILED_PRECONDITION", "the actor must be suspended")
             if new is None:

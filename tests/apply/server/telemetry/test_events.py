@@ -100,6 +100,6 @@ def test_tool_drift_is_counted_and_logged(caplog: pytest.LogCaptureFixture) -> N
     task.metadata[DRIFT_KEY] = ["cluster"]
     EventReporter(metrics).on_task(instance(), "", task)
     samples = [sample for family in metrics.registry.collect() for sample in family.samples]
-    (drift,) = [it for it in samples if it.name == "kagent_apply_tool_drift_total"]
+    (drift,) = [sample for sample in samples if sample.name == "kagent_apply_tool_drift_total"]
     assert (drift.labels["server"], drift.value) == ("cluster", 1)
     assert vars(caplog.records[-1])["server"] == "cluster"
