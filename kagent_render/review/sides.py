@@ -39,6 +39,7 @@ class Side:
     projects: dict[str, RootSnapshot] = field(default_factory=dict)
     inferred: list[RootSnapshot] = field(default_factory=list)
     view: RepositoryView = field(init=False)
+    _sources: dict[Document, list[Source]] = field(default_factory=dict)
 
     @property
     def inventory(self) -> Inventory:
@@ -68,14 +69,14 @@ class Side:
             twin.label == source.label and twin.gaps and not twin.is_built for twin in self.inventory.sources
         )
 
-    def find_sources(self, compiled: Document) -> list[Source]:
+    def find_sources(self, compiled: Document) -> Sequence[Source]:
         """Return the sources that deploy a compiled object."""
-        ref = compiled.ref
-        sources = []
-        for copy in self.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""):
-            if is_same_object(copy, compiled):
-                sources += self.inventory.owners[copy]
-        return sources
+        if compiled not in self._sources:  # Many agents share one model or Harness.
+            ref, self._sources[compiled] = compiled.ref, []
+            for copy in self.inventory.graph.find(ref.kind, ref.namespace, ref.name or ""):
+                if is_same_object(copy, compiled):
+                    self._sources[compiled] += self.inventory.owners[copy]
+        return self._sources[compiled]
 
     def list_namesakes(self, agent: AgentVersion) -> list[Source]:
         """Return the sources of every agent with this one's namespace and name."""

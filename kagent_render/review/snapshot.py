@@ -94,16 +94,17 @@ class CommittedLock:
 
 
 class CommittedLocks:
-    """Reads locks from an output directory on demand."""
+    """Reads locks from an output directory on demand. Reading one of the `known` files needs no listing."""
 
-    def __init__(self, output: OutputReader) -> None:
+    def __init__(self, output: OutputReader, known: Iterable[str] = ()) -> None:
         self._output = output
+        self._known = frozenset(known)
 
     def read(self, owner: Owner) -> CommittedLock:
         """Read the lock of an agent or PlatformAgent."""
         # A name such as `${NAME}` is an error already, and has no directory.
         path = "" if isinstance(owner, PairRef) and not has_valid_path(owner) else lock_path(owner)
-        if path not in self._files:
+        if path not in self._known and path not in self._files:
             return CommittedLock(exists=False)
         text = self._output.read(path, _MAX_LOCK_BYTES)
         result = read_lock(text, path) if isinstance(owner, PairRef) else read_agent_lock(text, path)
@@ -270,7 +271,7 @@ class _SubjectLoader:
 
     def __init__(self, compilation: Compilation, output: OutputReader) -> None:
         self._compilation = compilation
-        self._locks = CommittedLocks(output)
+        self._locks = CommittedLocks(output, compilation.drift.comparison.changed)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
         """Return every agent and PlatformAgent, even if it failed to compile or only its lock remains."""

@@ -62,12 +62,13 @@ class CompiledObjects:
         self._by_name: defaultdict[tuple[str, str | None], list[Document]] = defaultdict(list)
         for document in documents:
             self._by_name[document.ref.kind, document.ref.name].append(document)
+        self._verdicts: dict[Document, bool] = {}
 
     def __contains__(self, deployed: Document) -> bool:
-        return any(
-            is_same_object(deployed, compiled)
-            for compiled in self._by_name[deployed.ref.kind, deployed.ref.name]
-        )
+        if deployed not in self._verdicts:
+            namesakes = self._by_name[deployed.ref.kind, deployed.ref.name]
+            self._verdicts[deployed] = any(is_same_object(deployed, compiled) for compiled in namesakes)
+        return self._verdicts[deployed]
 
 
 def is_same_object(deployed: Document, compiled: Document) -> bool:
