@@ -22,7 +22,7 @@ def main(arguments: list[str] | None = None) -> int:
     for name, text in {
         "templates": "number of agents",
         "factor": "size multiplier for `growth`",
-        "rounds": "measurements per result",
+        "rounds": "measurements per result; slow ones stop after three",
         "plugins": "number of plugins for `git`",
     }.items():
         parser.add_argument(
@@ -41,7 +41,9 @@ def _run_benchmarks(names: list[str], size: Size) -> int:
     exceeded, started = False, time.monotonic()
     with temporary_directory() as directory:
         kind = "files in memory" if MEMORY in directory.parents else "files on disk"
-        print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, {kind}, {size.rounds} rounds")
+        print(
+            f"Python {platform.python_version()}, {os.cpu_count()} CPUs, {kind}, up to {size.rounds} rounds"
+        )
         print(f"{'benchmark':54} {'ratio':>6} {'budget':>6}        (baseline)")
         for name in names:
             with tempfile.TemporaryDirectory(dir=directory) as workspace:

@@ -27,7 +27,7 @@ from a2a.types.a2a_pb2_grpc import A2AServiceStub
 
 from bench.gateway_servers import NEXT_PHASE
 from bench.instance_service import commit_example
-from bench.measure import PYTHON, Result, Size
+from bench.measure import PYTHON, Result, Size, take_rounds
 from kagent_apply import Client
 from kagent_apply.loop import run_on_loop
 from tests import postgresql
@@ -88,7 +88,7 @@ def gateway(directory: Path, size: Size) -> Iterator[Result]:
         for streams, rate in ((few, 20), (many, 2)):
             load, name = (streams, rate, rate * seconds), f"CPU per event, {streams:,} streams at {rate}/s"
             pairs, sdk_pairs = [], []
-            for _ in range(size.rounds):
+            for _ in take_rounds(size.rounds):
                 ours = measure(server, *load)
                 pairs.append((ours, measure(proxy, *load)))
                 if streams == few:

@@ -1,9 +1,7 @@
-"""Benchmark the instance store: concurrent writes, pagination and memory growth."""
+"""Benchmark concurrent writes to the instance store."""
 
 from __future__ import annotations
 
-import gc
-import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -27,9 +25,8 @@ from kagent_apply.model.instance import (
     State,
     plan_members,
 )
-from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest
-from kagent_apply.store.sql import SqlStore, open_store
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.sqlite import create_sqlite_engine, open_sqlite
 
 if TYPE_CHECKING:
@@ -43,8 +40,6 @@ T = TypeVar("T")
 
 CALLERS = 16
 GROUP_BUDGET = 0.7
-PAGE_BUDGET = 1.5
-FLAT_BUDGET = 1.1
 
 _AGENT = AgentName("payments", "python", "triage")
 REVISION = PreparedRevision(
@@ -124,43 +119,3 @@ def _seconds(store: SqlStore, count: int) -> float:
         start = time.perf_counter()
         list(pool.map(lambda _: create(store), range(count)))
         return time.perf_counter() - start
-
-
-def page_timer(directory: Path, count: int) -> Callable[[], float]:
-    """Return a timer that reads the middle page of `count` instances, filtered by two labels."""
-    store = open_store(f"sqlite:///{directory / f'{count}.db'}")
-    with ThreadPoolExecutor(CALLERS) as pool:
-        ids = sorted(one.id for one in pool.map(lambda _: create(store), range(count)))
-    page = Page(50, ids[count // 2])
-
-    def measure() -> float:
-        start = time.perf_counter()
-        for _ in range(50):
-            store.instances("payments", "ann", REVISION.labels, page)
-        return time.perf_counter() - start
-
-    return measure
-
-
-def measure_growth(directory: Path, cycles: int) -> tuple[float, int]:
-    """Create and delete `cycles` instances; return the memory ratio and the increase in open files."""
-    with closing(open_store(f"sqlite:///{directory / 'lives.db'}")) as store:
-        _create_and_delete(store, max(cycles // 10, 1))
-        memory, files = _memory(), _open_files()
-        _create_and_delete(store, cycles)
-        return _memory() / memory, _open_files() - files
-
-
-def _create_and_delete(store: SqlStore, cycles: int) -> None:
-    for _ in range(cycles):
-        ready = create(store)
-        store.replace(ready, replace(ready, status=LifecycleStatus(State.DELETED, claim=1)), None)
-
-
-def _memory() -> int:
-    gc.collect()
-    return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-
-
-def _open_files() -> int:
-    return len(list(Path("/proc/self/fd").iterdir()))

@@ -14,11 +14,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
 
 Timer = Callable[[], float]
 """Does the work once and returns the elapsed seconds."""
+
+_MIN_ROUNDS = 3
+_ENOUGH_SECONDS = 15
 
 PYTHON = sys.executable
 PROGRAM = str(Path(sys.executable).with_name("kagent-render"))
@@ -33,14 +36,31 @@ class Ratio:
     baseline_seconds: float
 
 
+def take_rounds(rounds: int) -> Iterator[int]:
+    """Count up to `rounds`. A slow measurement ends early, so that the whole run stays short."""
+    started = time.monotonic()
+    for number in range(rounds):
+        if number >= _MIN_ROUNDS and time.monotonic() - started > _ENOUGH_SECONDS:
+            return
+        yield number
+
+
 def alternate(subject: Timer, baseline: Timer, rounds: int) -> Ratio:
     """Time both sides alternately, so that background load affects both. The first round is a warm-up."""
-    subject(), baseline()
-    pairs = [(subject(), baseline()) for _ in range(rounds)]
-    return Ratio(
-        statistics.median(measured / reference for measured, reference in pairs),
-        statistics.median(reference for _, reference in pairs),
-    )
+    return alternate_all([subject], baseline, rounds)[0]
+
+
+def alternate_all(subjects: Sequence[Timer], baseline: Timer, rounds: int) -> list[Ratio]:
+    """Compare each subject as `alternate` does, but time their common baseline only once per round."""
+    for timer in (*subjects, baseline):
+        timer()
+    references, ratios = [], []
+    for _ in take_rounds(rounds):
+        measured = [subject() for subject in subjects]
+        references.append(baseline())
+        ratios.append([seconds / references[-1] for seconds in measured])
+    reference = statistics.median(references)
+    return [Ratio(statistics.median(column), reference) for column in zip(*ratios, strict=True)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +69,7 @@ class Size:
 
     templates: int = 1000
     factor: int = 10
-    rounds: int = 5
+    rounds: int = 7
     plugins: int = 50
 
 
@@ -73,10 +93,9 @@ SERVICE_PROGRAM = (PYTHON, "-m", "kagent_apply.cli.main")
 
 @dataclass(frozen=True, slots=True)
 class ProcessUsage:
-    """The wall time and peak memory of a process, and the CPU time of it and its children."""
+    """The wall time of a process, and the CPU time of it and its children."""
 
     seconds: float
-    bytes: int
     cpu_seconds: float
 
 
@@ -105,7 +124,7 @@ def run(*command: str, status: int = 0, environment: Mapping[str, str] | None = 
         raise RuntimeError(
             f"`{' '.join(command)}` ended with {process.returncode} instead of {status}: {stderr}"
         )
-    return ProcessUsage(seconds, usage.ru_maxrss * 1024, usage.ru_utime + usage.ru_stime)
+    return ProcessUsage(seconds, usage.ru_utime + usage.ru_stime)
 
 
 def _environment() -> dict[str, str]:
@@ -123,3 +142,22 @@ def capture_output(*command: str) -> str:
     return subprocess.run(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True, text=True
     ).stdout
+
+
+_MEASURE_CHILD = """
+import resource, subprocess, sys, time
+start = time.perf_counter()
+subprocess.run(sys.argv[1:], check=True, capture_output=True)
+print(time.perf_counter() - start, resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+"""
+
+
+def measure_peak(*command: str, environment: Mapping[str, str]) -> tuple[float, int]:
+    """Return the wall time of a command in seconds, and its peak memory in bytes.
+
+    On Linux, a process inherits the peak of its parent, so a small process in between starts the command.
+    """
+    variables = {**_environment(), **environment}
+    output = subprocess.check_output([PYTHON, "-c", _MEASURE_CHILD, *command], env=variables)
+    seconds, kibibytes = output.split()
+    return float(seconds), int(kibibytes) * 1024

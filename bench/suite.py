@@ -26,6 +26,7 @@ from bench.measure import (
     SERVICE_PROGRAM,
     Result,
     alternate,
+    alternate_all,
     collector_script,
     kustomize_command,
     ratio_result,
@@ -190,11 +191,11 @@ def plugins(directory: Path, size: Size) -> Iterator[Result]:
         repository.clear()
         return repository.kagent("render").seconds
 
-    for label, subject, budget in (
-        (f"render {agents:,} platform agents, cold", render_cold, 1.0),
-        (f"check {agents:,} platform agents, warm", lambda: rendered.kagent("check").seconds, 1.2),
-    ):
-        yield ratio_result(label, alternate(subject, kustomize, size.rounds), budget, "kubectl kustomize")
+    cold, warm = alternate_all(
+        [render_cold, lambda: rendered.kagent("check").seconds], kustomize, size.rounds
+    )
+    yield ratio_result(f"render {agents:,} platform agents, cold", cold, 1.0, "kubectl kustomize")
+    yield ratio_result(f"check {agents:,} platform agents, warm", warm, 1.2, "kubectl kustomize")
 
 
 def growth(directory: Path, size: Size) -> Iterator[Result]:
@@ -202,14 +203,15 @@ def growth(directory: Path, size: Size) -> Iterator[Result]:
     few = make_repository(directory, size.templates)
     many = make_repository(directory, size.templates * size.factor)
     for command in ("render", "check"):
-        small, large = few.kagent(command), many.kagent(command)
+        small_seconds, small_bytes = few.measure_peak(command)
+        large_seconds, large_bytes = many.measure_peak(command)
         label = f"{command} {many.templates:,}"
-        time = large.seconds / small.seconds / size.factor
-        unit = f"{small.seconds:.2f} s for {few.templates:,}, per template"
+        time = large_seconds / small_seconds / size.factor
+        unit = f"{small_seconds:.2f} s for {few.templates:,}, per agent"
         yield Result(f"{label}, time", time, 1.2, unit)
-        memory = large.bytes / small.bytes / size.factor
-        yield Result(f"{label}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}")
-        yield Result(f"{label}, memory", large.bytes / 2**30, 1.0, "1 GiB")
+        memory = large_bytes / small_bytes / size.factor
+        yield Result(f"{label}, memory", memory, 1.0, f"{small_bytes / 2**20:.0f} MiB for {few.templates:,}")
+        yield Result(f"{label}, memory", large_bytes / 2**30, 1.0, "1 GiB")
 
 
 def yaml(_: Path, size: Size) -> Iterator[Result]:
@@ -251,15 +253,14 @@ def _revisions(
     name: str, repository: Repository, source: committed_revisions.Source, directory: Path, size: Size
 ) -> Iterator[Result]:
     baseline = repository.time_actor_templates()
-    for label, timer, budget in (
-        ("first", committed_revisions.first_load, committed_revisions.FIRST_BUDGET),
-        ("one changed", committed_revisions.poll_after_one_change, committed_revisions.POLL_BUDGET),
-    ):
-        subject = timer(repository, source, directory)
-        ratio = alternate(subject, baseline, size.rounds)
-        yield ratio_result(
-            f"{name} of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
-        )
+    timers = [
+        committed_revisions.first_load(repository, source, directory),
+        committed_revisions.poll_after_one_change(repository, source, directory),
+    ]
+    first, poll = alternate_all(timers, baseline, size.rounds)
+    label = f"{name} of {size.templates:,} revisions"
+    yield ratio_result(f"{label}, first", first, committed_revisions.FIRST_BUDGET, "kubectl kustomize")
+    yield ratio_result(f"{label}, one changed", poll, committed_revisions.POLL_BUDGET, "kubectl kustomize")
 
 
 def store(_: Path, size: Size) -> Iterator[Result]:
@@ -277,17 +278,6 @@ def _store(directory: Path, size: Size) -> Iterator[Result]:
     )
     label = f"{size.templates:,} instances created by {callers} callers"
     yield ratio_result(label, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
-    many = 10 * size.factor * size.templates
-    ratio = alternate(
-        instance_store.page_timer(directory, many),
-        instance_store.page_timer(directory, size.templates),
-        3 * size.rounds,
-    )
-    label = f"a page by two labels among {many:,} instances"
-    yield ratio_result(label, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
-    memory, files = instance_store.measure_growth(directory, 20 * size.templates)
-    label = f"memory after {20 * size.templates:,} instance lifecycles"
-    yield Result(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
 
 
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {

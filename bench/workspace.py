@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.measure import KUBECTL, PROGRAM, ProcessUsage, run
+from bench.measure import KUBECTL, PROGRAM, ProcessUsage, measure_peak, run
 from bench.repositories import write_gateways, write_platform_repository, write_repository
 
 MEMORY = Path("/dev/shm")
@@ -34,6 +34,11 @@ class Repository:
         """Run a kagent-render command on the repository."""
         environment = {"XDG_CACHE_HOME": str(self.cache)}
         return run(PROGRAM, command, "--offline", str(self.root), status=status, environment=environment)
+
+    def measure_peak(self, command: str) -> tuple[float, int]:
+        """Return the seconds and the peak memory in bytes of a kagent-render command."""
+        environment = {"XDG_CACHE_HOME": str(self.cache)}
+        return measure_peak(PROGRAM, command, "--offline", str(self.root), environment=environment)
 
     def diff(self) -> ProcessUsage:
         """Compare HEAD with the work tree."""
