@@ -36,7 +36,7 @@ PROXY_BUDGET = 1 / 0.4
 SDK_BUDGET = 1 / 10
 STREAM_BYTES = 150_000
 DELAY_SECONDS = 0.15
-"""A busy gateway pauses for up to 100 ms between writes. The rest is for storing and sending a batch."""
+"""Covers the pause between writes, storing a batch, and waiting for a busy event loop."""
 
 _NAMESPACE = "agent-team"
 _SDK_EVENTS = 8

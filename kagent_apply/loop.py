@@ -13,6 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 from typing import Any, Final, TypeVar
 
+import uvloop
+
 T = TypeVar("T")
 
 _MAX_THREADS: Final = 32
@@ -33,7 +35,8 @@ def run_on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
 
 @cache
 def _start_loop() -> asyncio.AbstractEventLoop:
-    loop = asyncio.new_event_loop()
+    # asyncio's own loop falls behind at a few thousand streamed events per second.
+    loop = uvloop.new_event_loop()
     loop.set_default_executor(ThreadPoolExecutor(_MAX_THREADS, thread_name_prefix="blocking"))
     threading.Thread(target=loop.run_forever, name="event-loop", daemon=True).start()
     return loop

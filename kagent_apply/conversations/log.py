@@ -109,11 +109,8 @@ class EventLog:
         self._pending[appender] = None
         self._has_pending.set()
 
-    async def commit_batch(self) -> int:
-        """Wait for queued task events, store them in one transaction and pass them to streaming clients.
-
-        Return the number of tasks in the batch.
-        """
+    async def commit_batch(self) -> None:
+        """Wait for queued task events, store them in one transaction and pass them to streaming clients."""
         while not self._pending:
             self._has_pending.clear()
             await self._has_pending.wait()
@@ -139,7 +136,6 @@ class EventLog:
                     appender.committed += len(events)
                     del appender.queued[: len(events)]
                     appender.flushed.set()
-        return len(batch)
 
     async def finish(self, appender: Appender, event: StreamResponse, instance: Instance, path: str) -> None:
         """Store the event that ends or pauses a task, and pass it to streaming clients.

@@ -23,9 +23,8 @@ from kagent_runtime.protocol import is_waiting
 
 _LOGGER: Final = logging.getLogger(__name__)
 
-_MIN_PAUSE_SECONDS: Final = 0.02
-_MAX_PAUSE_SECONDS: Final = 0.1
-_PAUSE_SECONDS_PER_TASK: Final = 0.0005
+_COMMIT_PAUSE_SECONDS: Final = 0.02
+"""Lets events gather, so that they share a transaction. A longer pause delays them and saves little CPU."""
 _RELEASE_SECONDS: Final = 2.0
 _CHECKS_PER_TIMEOUT: Final = 15
 _MAX_SUSPENSIONS: Final = 16
@@ -46,7 +45,7 @@ class Scheduler:
         """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
         limits = self._limits
         jobs = [
-            (self._commit, 0.0),
+            (self._log.commit_batch, _COMMIT_PAUSE_SECONDS),
             (self._poll, limits.poll_interval),
             (self._acquire, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
         ]
@@ -94,11 +93,6 @@ class Scheduler:
                 failures.report(error)
                 await asyncio.sleep(self._limits.lease_seconds / _CHECKS_PER_TIMEOUT)
             await asyncio.sleep(seconds)
-
-    async def _commit(self) -> None:
-        """Store queued events, then pause. A busy server pauses longer, because large batches save CPU."""
-        pause = await self._log.commit_batch() * _PAUSE_SECONDS_PER_TASK
-        await asyncio.sleep(min(max(pause, _MIN_PAUSE_SECONDS), _MAX_PAUSE_SECONDS))
 
     async def _poll(self) -> None:
         await self._log.poll(self._readers)
