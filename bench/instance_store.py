@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kagent_apply.store.database import Work
-    from kagent_apply.store.sql import SqlStore
 
 
 T = TypeVar("T")

@@ -7,12 +7,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bench import callers, one_row_server
-from bench import lifecycles as lifecycles
+from bench import callers, lifecycles, one_row_server
 from bench import pages as instance_pages
 from bench.instance_service import one_row_server as serve_one_row
 from bench.instance_service import run_server
-from bench.measure import Result, Size, alternate, ratio_result
+from bench.measure import Result, Size, alternate, alternate_all, ratio_result
 from tests import postgresql
 
 if TYPE_CHECKING:
@@ -90,9 +89,8 @@ def _pages(database: str, directory: Path, urls: tuple[str, str], size: Size) ->
     ):
         for label, labels in (("", {}), (", by labels", instance_pages.LABELS)):
             baseline = instance_pages.page_timer(few.address, "", labels)
-            for name, token in instance_pages.page_tokens(ids[0]).items():
-                ratio = alternate(
-                    instance_pages.page_timer(many.address, token, labels), baseline, 3 * size.rounds
-                )
+            tokens = instance_pages.page_tokens(ids[0])
+            timers = [instance_pages.page_timer(many.address, token, labels) for token in tokens.values()]
+            for name, ratio in zip(tokens, alternate_all(timers, baseline, 3 * size.rounds), strict=True):
                 line = f"{name} page of {counts[0]:,}{label}, {database}"
                 yield ratio_result(line, ratio, instance_pages.BUDGET, f"the first of {counts[1]:,}")
