@@ -324,15 +324,16 @@ def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str,
         if secret.keys.issuperset(_SIGV4):
             token = ("AWS_SESSION_TOKEN",) if "AWS_SESSION_TOKEN" in secret.keys else ()
             return (*_SIGV4, *token), []
+    name = model.spec["apiKeySecret"]
     problem = (
-        "has neither a Bedrock bearer token nor AWS access keys"
+        f"Secret `{name}` has neither a Bedrock bearer token nor AWS access keys"
         if secret is not None
-        else "has no manifest that lists its keys"
+        else f"the keys of Secret `{name}` are unknown"
     )
     warning = model.document.diagnostic(
         Reason.CREDENTIAL_KEYS_UNKNOWN,
         ("spec", "apiKeySecret"),
-        f"Secret `{model.spec['apiKeySecret']}` {problem}, so the key `{_BEARER}` is assumed",
+        f"{problem}, so the key `{_BEARER}` is assumed",
         hint="commit a Secret, ExternalSecret or SealedSecret manifest that lists the Secret's keys",
         severity=Severity.WARNING,
     )

@@ -321,9 +321,10 @@ def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Cha
     def content(document: Document) -> dict[str, Any]:
         return _read_content(document, is_prompt=_title(document) in prompts)
 
-    old = {_title(document): content(document) for document in before.used}
+    old = {(document.ref.namespace, _title(document)): content(document) for document in before.used}
     for document in after.used:
-        if change := describe_edit(document, old.get(_title(document)), content(document)):
+        earlier = old.get((document.ref.namespace, _title(document)))
+        if change := describe_edit(document, earlier, content(document)):
             yield replace(change, topic=topics.OTHER, is_risky=change.widens)
 
 

@@ -33,9 +33,6 @@ def find_new_warnings(before: AgentVersion | None, after: AgentVersion | None) -
 def _list_warnings(agent: AgentVersion) -> Iterator[AgentWarning]:
     for document in agent.used:
         for found in agent.project.warnings.get(document.ref, ()):
-            # An inferred project is compiled without its Secrets, so they may have manifests after all.
-            if agent.is_inferred and found.reason is Reason.CREDENTIAL_KEYS_UNKNOWN:
-                continue
             # A missing object is a change of its own.
             if not found.reason.endswith("NotFound"):
                 yield AgentWarning(found.reason, found.message, found.reason in _REFUSALS)

@@ -337,3 +337,23 @@ def test_prompt_and_sampling_pass_without_the_skill(repo: Repository) -> None:
         )
         repo.commit()
     assert [changed["effect"] for changed in repo.run("diff", "HEAD~").json["agents"]] == ["neutral"]
+
+
+def test_assumed_bedrock_key_is_reported_without_a_configuration(repo: Repository) -> None:
+    for settings in ({}, {"provider": "Bedrock", "bedrock": {"region": "eu-central-1"}}):
+        write_shop(repo.path, {"model": settings})
+        repo.write({"kagent-render.yaml": None})
+        repo.commit()
+    (changed,) = repo.run("diff", "HEAD~").json["agents"]
+    assert "CredentialKeysUnknown" in [warning["code"] for warning in changed["warnings"]]
+
+
+def test_invalid_agent_tells_servers_of_two_namespaces_apart(repo: Repository) -> None:
+    shared_tool, shared = uses("find"), remote(url="https://db.example.com/mcp")
+    shared_tool["mcpServer"]["namespace"] = shared["metadata"]["namespace"] = "shared"
+    broken = agent(uses("find"), shared_tool, systemMessage=[])
+    repo.write(files(agent=broken, model=model(), server=remote(), shared=shared))
+    repo.commit()
+    assert repo.run("diff").json["agents"] == []
+    repo.write(files(server=remote(url=shared["spec"]["url"])))
+    assert repo.run("diff").json["risky"]
