@@ -136,9 +136,9 @@ class Project:
     ) -> Plan:
         """Return a plan for running the agents on this machine, as `kagent-apply run` does.
 
-        If the target is `kagent/v1`, kagent-runtime replaces kagent's own runtimes, and agents that
-        kagent-runtime cannot run are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces
-        loopback addresses in the URLs of models and MCP servers. The plan cannot be written.
+        On `kagent/v0` and `kagent/v1`, kagent-runtime replaces kagent's own runtimes, and agents that it
+        cannot run are left out. There and on `ateapi/v1`, `localhost` replaces loopback addresses in the
+        URLs of models and MCP servers. The plan cannot be written.
 
         `skills` maps a skill's name to a local directory to use instead of its source. Any other skill that
         is pinned to this repository is read from the working tree.

@@ -153,9 +153,8 @@ def _load_settings(
         raise problem
     project = None
     if backend.uses_saved_options:
-        with suppress(
-            ConfigError, RenderError
-        ):  # A URL, or a repository of several projects, has no defaults.
+        # A URL, or a repository of several projects, has no defaults.
+        with suppress(ConfigError, RenderError):
             project = open_project(Path(settings.repo, settings.path))
     if project:
         if local.mcp:

@@ -238,13 +238,8 @@ def _decode(message_type: type[Message], documents: Sequence[Any], request: Requ
         for document in documents:
             if document is not None:
                 ParseDict({**document}, message, ignore_unknown_fields=True)
-    except (
-        ParseError,
-        TypeError,
-        ValueError,
-        OverflowError,
-        RecursionError,
-    ):  # Their text quotes the request.
+    except (ParseError, TypeError, ValueError, OverflowError, RecursionError):
+        # The text of these errors quotes the request.
         text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
         hint = "check the field types against the A2A 1.0 specification"
         raise RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, text, hint)) from None

@@ -45,9 +45,8 @@ class OwnRepository:
             return None
         from kagent_render.artifacts.git import read_commit
 
-        with suppress(
-            RenderError, ObjectError, GitFetchError, ArchiveError
-        ):  # A partial clone lacks some objects.
+        # A partial clone lacks some objects.
+        with suppress(RenderError, ObjectError, GitFetchError, ArchiveError):
             package = read_commit(self._path, origin.commit, source.path).subtree(source.path)
             return package if package.files else None
         return None

@@ -167,10 +167,8 @@ class Planner:
         finally:
             self.active.pop()
         if invalid:
-            plan.errors, plan.missing_paths = (
-                invalid,
-                {invalid[0]: path},
-            )  # Discard the errors about guessed paths.
+            # Discard the errors about guessed paths.
+            plan.errors, plan.missing_paths = invalid, {invalid[0]: path}
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:

@@ -382,9 +382,8 @@ class GitRevision:
         if entry is None or not stat.S_ISREG(entry[0]):
             raise ReadError(path, "does not exist")
         data = self._small_files.get(path) or _read_blob(path, entry)
-        if (
-            len(data) <= _MAX_KEPT_BYTES
-        ):  # A review reads each manifest for its project and for the inventory.
+        # A review reads each manifest for its project, which bypasses `Checkout`, and for the inventory.
+        if len(data) <= _MAX_KEPT_BYTES:
             self._small_files[path] = data
         return check_size(path, data, limit)
 

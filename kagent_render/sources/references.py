@@ -246,9 +246,8 @@ class ObjectGraph:
                 self.missing.add(reference)
             if reference.kind == "ServiceAccount":
                 found += self.find("all accounts", reference.namespace, ANY)
-            elif (
-                reference.kind == "Service" and reference.is_compiled
-            ):  # kagent 0.x takes it as an MCP server.
+            elif reference.kind == "Service" and reference.is_compiled:
+                # kagent 0.x takes it as an MCP server.
                 found += self._visit(self._routes.trace(reference.name, reference.namespace or ""))
             elif reference.name == "kagent-tool-server" and not found:
                 # kagent's chart was not built, but Git may still grant roles to its tool server.

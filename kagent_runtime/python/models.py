@@ -140,9 +140,8 @@ def _openai(config: ModelConfig) -> Model:
         return OpenAIResponsesModel(
             config.model, provider=provider, settings=cast(ModelSettings, {**settings, "openai_store": False})
         )
-    profile = OpenAIModelProfile(
-        openai_chat_function_tools_require_reasoning_off=False
-    )  # The server decides.
+    # Leave it to the server whether a model can both reason and call tools.
+    profile = OpenAIModelProfile(openai_chat_function_tools_require_reasoning_off=False)
     if client.base_url.host != "api.openai.com":  # Many compatible servers know only `max_tokens`.
         profile["openai_chat_supports_max_completion_tokens"] = bool(config.max_completion_tokens)
     return ChatModel(config.model, provider=provider, settings=settings, profile=profile)
