@@ -303,7 +303,8 @@ class ActorClient:
         propagate.inject(traced := dict(headers))
         call = method(request, metadata=(*self._metadata, *traced.items()))
         try:
-            async for event in call:
+            # `async for` would leave the call in a reference cycle, which keeps its connection open.
+            while (event := await call.read()) is not grpc.aio.EOF:
                 yield event
         finally:
             call.cancel()

@@ -6,17 +6,21 @@ import asyncio
 import resource
 import socket
 import ssl
+from contextlib import suppress
 from typing import Any, Final
 
 import uvicorn
 from starlette.types import ASGIApp, Scope
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from kagent_apply.errors import ConfigError
+from kagent_apply.background import FailureLog
+from kagent_apply.errors import ApplyError, ConfigError
 from kagent_apply.server.tls import ServerTls
 
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _BACKLOG: Final = 2048
+_ACCEPT_RETRY_SECONDS: Final = 1.0
+_ACCEPT_FAILURES: Final = FailureLog("cannot accept an HTTP connection; will retry")
 _MAX_OPEN_FILES: Final = 1 << 20
 """The limit on open files to assume if the operating system sets none."""
 
@@ -80,8 +84,11 @@ class HttpListener:
         except OSError:
             raise ListenError(listen, flag) from None
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._socket.setblocking(False)
         self.url = f"{'https' if tls else 'http'}://{host}:{self._socket.getsockname()[1]}"
-        self._running: tuple[uvicorn.Server, asyncio.Task[None]] | None = None
+        self._server: uvicorn.Server | None = None
+        self._jobs: list[asyncio.Task[None]] = []
+        self._clients: set[asyncio.Task[None]] = set()
 
     async def start(self, app: ASGIApp) -> None:
         """Start serving `app`."""
@@ -96,23 +103,59 @@ class HttpListener:
             access_log=False,
             proxy_headers=False,  # Otherwise `X-Forwarded-For` would replace the peer's address.
             server_header=False,
-            backlog=_BACKLOG,
         )
         config.load()
-        config.ssl = self._ssl
-        server = uvicorn.Server(config)
-        self._running = server, asyncio.create_task(server.serve([self._socket]))
+        server = self._server = uvicorn.Server(config)
+        self._jobs = [
+            asyncio.create_task(server.serve(sockets=[])),
+            asyncio.create_task(self._accept(server)),
+        ]
+
+    async def _accept(self, server: uvicorn.Server) -> None:
+        """Hand new connections to uvicorn.
+
+        uvloop's own server accepts only one per iteration of the loop, which takes seconds for a burst of
+        clients on a busy server. It also cannot count unfinished TLS handshakes toward the connection limit.
+        """
+        while True:
+            try:
+                connection, _ = await asyncio.get_running_loop().sock_accept(self._socket)
+                self._admit(connection, server)
+                for _ in range(_BACKLOG):
+                    self._admit(self._socket.accept()[0], server)
+            except (BlockingIOError, ConnectionError):
+                continue  # No client is waiting, or one has given up.
+            except OSError as error:  # The process is out of file descriptors or memory.
+                _ACCEPT_FAILURES.report(ApplyError(str(error), "raise the limit on open files"))
+                await asyncio.sleep(_ACCEPT_RETRY_SECONDS)
+
+    def _admit(self, connection: socket.socket, server: uvicorn.Server) -> None:
+        if len(self._clients) >= max_connections():
+            connection.close()
+            return
+        client = asyncio.create_task(self._serve_client(connection, server))
+        self._clients.add(client)
+        client.add_done_callback(self._clients.discard)
+
+    async def _serve_client(self, connection: socket.socket, server: uvicorn.Server) -> None:
+        loop = asyncio.get_running_loop()
+        protocol = _Protocol(server.config, server.server_state, app_state={})
+        with suppress(OSError):  # The TLS handshake failed, or took more than a minute.
+            await loop.connect_accepted_socket(lambda: protocol, connection, ssl=self._ssl)
+            await protocol.closed.wait()
 
     async def stop(self, grace: float = 0) -> None:
         """Stop accepting connections, and close the remaining ones after `grace` seconds."""
-        if self._running is None:
+        if self._server is None:
             return
-        (server, task), self._running = self._running, None
-        task.cancel()  # Uvicorn's own shutdown polls, which would delay every exit.
-        await asyncio.wait([task])
-        for listener in getattr(server, "servers", ()):
-            listener.close()
-        state = server.server_state
+        state, self._server = self._server.server_state, None
+        # Uvicorn's own shutdown polls, which would delay every exit.
+        # Canceling a client's task ends its handshake, but leaves an established connection open.
+        for tasks in (self._jobs, self._clients):
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+        self.close()
         for connection in list(state.connections):
             connection.shutdown()
         if state.tasks:
@@ -126,14 +169,13 @@ class HttpListener:
 
 
 class _Protocol(H11Protocol):
-    """Extends uvicorn with a connection limit, a timeout for slow requests and client certificates."""
+    """Extends uvicorn with a timeout for slow requests, and with client certificates."""
 
     def connection_made(self, transport: Any) -> None:
+        self.closed = asyncio.Event()
         super().connection_made(transport)
         self.app_state = {"tls": transport.get_extra_info("ssl_object")}
         self._start_timer()
-        if len(self.connections) > max_connections():
-            transport.abort()
 
     def on_response_complete(self) -> None:
         self._timer.cancel()
@@ -141,6 +183,7 @@ class _Protocol(H11Protocol):
         super().on_response_complete()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self.closed.set()
         self._timer.cancel()
         super().connection_lost(exc)
 

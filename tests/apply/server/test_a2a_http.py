@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+import select
 import socket
 from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -13,6 +15,7 @@ import pytest
 from a2a.types.a2a_pb2 import AgentCard
 from opentelemetry.trace import NoOpTracer
 
+from kagent_apply.loop import run_on_loop
 from kagent_apply.server import http_listener
 from kagent_apply.server.a2a_access import ConversationAccess
 from kagent_apply.server.auth.limits import LimitExceededError
@@ -178,3 +181,21 @@ def test_card_has_only_reachable_addresses(
     endpoint = PublicEndpoint(settings, 1, f"https://{settings.http_listen}")
     card = endpoint.card(rendered, Mock(id="7", agent=Mock(namespace="shop")))
     assert {interface.url for interface in card.supported_interfaces} == urls
+
+
+def test_burst_of_clients_is_accepted_together(url: str) -> None:
+    async def count_loop_iterations(clients: int) -> int:
+        with ExitStack() as stack:
+            for _ in range(clients):
+                last = stack.enter_context(
+                    socket.create_connection(("127.0.0.1", int(url.rpartition(":")[2])))
+                )
+            last.sendall(b"not HTTP\r\n\r\n")
+            iterations, reply = 0, select.poll()
+            reply.register(last, select.POLLIN)
+            while iterations < clients and not reply.poll(10):
+                await asyncio.sleep(0)
+                iterations += 1
+            return iterations
+
+    assert run_on_loop(count_loop_iterations(40)) < 40

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 import grpc
@@ -18,12 +19,13 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
+from kagent_apply.server import http_listener
 from kagent_apply.server.auth.model import PeerCertificate
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.server.tls import CertificateError, ServerTls
 from kagent_apply.settings.model import Settings
 from tests.apply.server.fakes import Fakes, uuid
-from tests.apply.server.serving import Client
+from tests.apply.server.serving import Client, wait_until
 
 
 def write_certificate(directory: Path, name: str, issued: trustme.LeafCert) -> tuple[Path, Path]:
@@ -140,3 +142,28 @@ def test_accepts_valid_tls_files(files: Path, client_ca: str) -> None:
     ServerTls(
         files / "one.crt", files / "one.key", files / client_ca if client_ca else None
     ).grpc_credentials()
+
+
+@pytest.mark.parametrize("finishes_handshake", [False, True])
+def test_http_connection_limit(
+    finishes_handshake: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(http_listener, "max_connections", lambda: 1)
+    ca, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    ca.configure_trust(context)
+    tls = ServerTls(*write_certificate(tmp_path, "server", ca.issue_cert("127.0.0.1")))
+
+    def answers(url: str) -> bool:
+        with suppress(httpx.TransportError):
+            return httpx.get(url, verify=context, trust_env=False, timeout=30).is_client_error
+        return False
+
+    with serving(Fakes(), tls) as server:
+        with (
+            socket.create_connection(("127.0.0.1", int(server.http_url.rpartition(":")[2]))) as plain,
+            context.wrap_socket(plain, server_hostname="127.0.0.1") if finishes_handshake else plain,
+        ):
+            assert not any(answers(server.http_url) for _ in range(3))
+        # That client gives up its place, and so does the next.
+        for _ in range(2):
+            wait_until(lambda: answers(server.http_url))
