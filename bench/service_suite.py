@@ -48,7 +48,7 @@ def _create(database: str, directory: Path, subject: str, baseline: str, size: S
 
 def leaks(directory: Path, size: Size) -> Iterator[Result]:
     """Compare the server's resource usage after a warm-up and after ten times as many lifecycles."""
-    first = 2 * size.templates
+    first = size.templates
     with run_server(directory) as server:
         lifecycles.run_lifecycles(server.address, first)
         before = lifecycles.resource_usage(server)
