@@ -73,7 +73,8 @@ class Change:
         path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
         before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
         after: The new value, in the same form.
-        note: Explains why part of the change cannot be shown or verified. That makes a widening risky.
+        note: Explains why part of the change cannot be shown or verified. That makes a widening risky,
+            except on a dependency.
         lock_only: The change appears in the committed locks, but not in the source manifests.
         detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.

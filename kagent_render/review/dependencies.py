@@ -112,6 +112,7 @@ class Dependencies:
                 # A compiled object is compared through its facts. Those of a Service lack its workloads.
                 if own and reference.kind != "Service":
                     rivals += self._list_rivals(side, agent, own, found)
+                # A wildcard only lists candidates, such as every Harness. The compiler has chosen among them.
                 elif reference.name != ANY:
                     start += found
         reached = graph.follow(start)
@@ -206,6 +207,7 @@ class Dependencies:
             for copy in after
             if _title(copy.document) in old_names or _read_origin(copy.document) not in self._base_origins
         ]
+        # A first deployer has nothing to be compared with. `entrypoints.py` judges new deployments.
         for change in self._compare(before, kept) if before else ():
             if change.widens:
                 yield replace(change, is_risky=True)
@@ -272,6 +274,7 @@ def _list_origins(side: Side, sources: Iterable[Source]) -> list[_Copy]:
 
 
 def _read_origin(document: Document) -> object:
+    """Return a deployer's settings, except those that do not affect which repository it reads."""
     return {**as_mapping(_read_content(document).get("spec")), "destination": None, "substituteFrom": None}
 
 
@@ -325,6 +328,7 @@ def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Cha
     for document in after.used:
         earlier = old.get((document.ref.namespace, _title(document)))
         if change := describe_edit(document, earlier, content(document)):
+            # Its abilities are unknown, so nothing shows that a widening change is safe.
             yield replace(change, topic=topics.OTHER, is_risky=change.widens)
 
 
@@ -383,6 +387,7 @@ def _read_content(
     document: Document, source: Source | None = None, *, is_prompt: bool = False
 ) -> dict[str, Any]:
     """Return the parts of an object that can affect an agent."""
+    # Applying an object ignores its `status`, and `sops` changes whenever a file is encrypted again.
     content = _without_bookkeeping(
         {
             key: value

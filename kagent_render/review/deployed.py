@@ -64,6 +64,7 @@ class DeployedFiles:
         for path in self._listing.paths:
             if f"/{path}".endswith(f"/{BRANCH_CONFIG}"):
                 root = path.removesuffix(BRANCH_CONFIG).rstrip("/")
+                # kagent-apply does not look in hidden directories.
                 if "/." not in f"/{root}" and not self.reader.exists(config_path(root)):
                     roots.append(root)
         return roots
@@ -125,6 +126,7 @@ def find_changed_overlays(
     after: Compilation,
 ) -> Iterator[Change]:
     """Report new or edited kustomizations in the repository that modify a project's rendered objects."""
+    # A lock-only target renders no objects that an overlay could patch.
     new = set() if after.config.locks_only else _list_overlays(head(), after)
     old = _list_overlays(base(), before) if new and before else set()
     existing = {(overlay.path, overlay.field) for overlay in old}

@@ -16,7 +16,7 @@ The gate passes only what it has read. Every rule is an exception to one default
    which build deploys an agent                 entrypoints.py          always widens
    output that the manifests do not produce     deployed.py             always widens
 
-   An edit that leads to none of these, and feeds no gap, cannot affect an agent and passes.
+   An edit that leads to none of these, and feeds no gap, passes. So does one in an excluded file.
 
 3. **Decide.** Both gates fail if a gap changed (`unreviewed.py`), or if a stale lock or a compile error could
    hide a change (`Caveat`). Besides that:
@@ -24,7 +24,7 @@ The gate passes only what it has read. Every rule is an exception to one default
    - `--fail-on widening` (`Review.widens`) fails on a new agent, and on any change that widens. Narrowing one
      thing never makes up for widening another.
    - `--fail-on risk` (`Review.is_risky`) fails on the same changes, except those that `access/risk.py` lets
-     pass, such as a new tool that gives no new ability.
+     pass, such as a new tool that gives no new ability. A new agent is judged by what it has and uses.
 
 Agent tests (`behavior.py`) and new warnings (`refusals.py`) are reported, but fail neither gate.
 """

@@ -99,6 +99,7 @@ TUNING_PARAMETERS: Final = fields_in_category("tuning")
 _PROVIDER_FIELD: Final = re.compile(r"(?!defaultHeaders\.)\w+\.(\w+)")
 """Matches a ModelConfig field `<provider>.<field>`, but not a header, which could be named like a field."""
 
+# These cap how much work a PlatformAgent can do, so lowering one narrows.
 _AGENT_LIMIT_FIELD: Final = re.compile(
     r"harness\.tuning\.(?:(?:default|platform|cluster)\.(?:apiMaxRetries|maxTurns)|maxInProgress)"
     r"|deployment\.availability\.replicas"
@@ -420,6 +421,7 @@ def _env_facts(boundary: CompiledBoundary) -> Iterator[Fact]:
     """Yield the literal environment variables that come from a sandbox's manifests."""
     path = boundary.bundle.path
     for variable in boundary.env:
+        # The variables that the compiler generates only repeat other facts.
         if isinstance(variable.value, str) and variable.origin and variable not in boundary.adapter.documents:
             parent = _boundary_scope(path)
             yield literal_fact(topics.VARIABLE, path, variable.name, variable.value, parent)
@@ -614,6 +616,7 @@ def model_topic(path: str) -> Topic:
     """Return the category under which the review reports a change to a ModelConfig field."""
     match = _PROVIDER_FIELD.fullmatch(path)
     name = match[1] if match else ""
+    # Waiting longer for a model gives no access, and does not raise the cost of a request.
     if name.lower().endswith("timeout"):
         return topics.TUNING
     if name in LIMIT_PARAMETERS:

@@ -496,6 +496,7 @@ def _patch_plugin(change: Change, old: Package | None, new: Package | None) -> C
     if old is None or new is None:
         return dataclasses.replace(change, note=CONTENT_UNAVAILABLE_NOTE)
     patches = compare_skill_files(old, new)
+    # The same files from another source give the agent nothing new.
     return dataclasses.replace(
         change, patches=patches, effect=change.effect if patches else topics.Effect.NEUTRAL
     )

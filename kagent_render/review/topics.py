@@ -1,7 +1,7 @@
 """The rules that classify a change to an agent's property as widening, narrowing or neutral.
 
-A property without a topic of its own is a `SETTING`, and any change to that widens. `changes.py` applies
-these rules, and has the exceptions that depend on other properties.
+A property without a topic of its own is a `SETTING`, whose changes widen unless `fields.py` has a rule
+for it. `changes.py` applies these rules, and has the exceptions that depend on other properties.
 """
 
 from __future__ import annotations
@@ -206,8 +206,8 @@ OTHER: Final = Topic("other", "other", ALWAYS_WIDENS)
 PROTECTION: Final = Topic(
     "protection", "protection", replace(GRANT, changed=_narrows_if(lambda old, _: old == PROTECTED))
 )
-# These change how an agent uses its access, but not what it can reach. Text widens only if a reviewer cannot
-# read it (see `changes.py`). A model's URL and key are an ENDPOINT and a CREDENTIAL.
+# These change how an agent uses its access, but not what it can reach. These texts widen only if a reviewer
+# cannot read them (see `changes.py`). A model's URL and key are an ENDPOINT and a CREDENTIAL.
 PROMPT: Final = Topic("prompt", "prompt", ALWAYS_NEUTRAL, is_text=True)
 OUTPUT_SCHEMA: Final = Topic("outputSchema", "output schema", ALWAYS_NEUTRAL, is_text=True)
 MODEL: Final = Topic("model", "model", ALWAYS_NEUTRAL)

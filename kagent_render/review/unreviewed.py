@@ -32,6 +32,7 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
         changed = [path for path in sorted(gap.inputs) if has_changed(base.inventory, head.inventory, path)]
         # A patch or a variable can change a release without touching its files.
         for path in changed or [gap.path]:
+            # The head's exclusions can be trusted, because adding one fails the gate (`topics.COVERAGE`).
             if path not in found and not head.view.is_excluded(path):
                 found[path] = Unreviewed(
                     path, gap.reason, gap.message, gap.remedy, _diff_file(base, head, path)

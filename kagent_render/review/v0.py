@@ -1,8 +1,8 @@
 """List the properties to compare for a kagent 0.x agent, other than those that its lock records.
 
 Every field of the agent, and of the objects that it uses, becomes a `Fact`. A field without a specific rule
-gets the category `setting`, in which any change counts as widening access. This module also lets a 0.x agent
-be compared with its 1.0 version.
+gets the category `setting`, whose changes widen unless `fields.py` has a rule for them. This module also lets
+a 0.x agent be compared with its 1.0 version.
 """
 
 from __future__ import annotations
@@ -56,6 +56,7 @@ _MODELED_FIELDS: Final = (
 """The fields that have their own comparison rules, and so are not reported as generic settings."""
 
 _TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
+# These are addressed to deployment tools. Any other annotation may reach the Pod or its account.
 _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
 _LOGIN_VARIABLE: Final = re.compile(r"(^|_)(TOKEN|PASSWORD|API_KEY|PAT)$")
 _SHELL_TOOLS: Final = "bash, read_file, write_file, edit_file"
@@ -284,6 +285,7 @@ def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[
 def _is_comparable(fact: Fact) -> bool:
     if fact.topic == topics.SETTING:  # An MCPServer or Service stays as it is, behind a new RemoteMCPServer.
         return not fact.name.startswith(("MCPServer ", "Service "))
+    # These differ in every migration. The change of target is reported instead.
     return not (fact.topic in _PLATFORM_TOPICS or fact.is_routine)
 
 

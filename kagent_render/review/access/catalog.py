@@ -101,8 +101,10 @@ def recognize(pod: object, find_config_maps: FindConfigMaps) -> list[Program]:
         )
         source = package[0] if package else str(get_field(container, "image"))
         for name, entry in load_catalog().items():
+            # Any registry matches, since many clusters use a mirror. Changing it is a risky edit of its own.
             if match := re.fullmatch(rf"(?:.*/)?(?:{entry['image']})(?:[:@=]+v?([\d.]*)[^/]*)?", source):
                 program = configure(name, _read_options(pod, container, words, find_config_maps))
+                # A tag without a version, such as `latest`, is taken to be one that the catalog covers.
                 is_newer = _parse_version(match[1] or "") > max(map(_parse_version, entry["versions"]))
                 programs.append(replace(program, may_have_more=program.may_have_more or is_newer))
     return programs

@@ -1,7 +1,7 @@
 """Compare what an agent can do in two versions. Only meaning counts, not the names of roles or servers.
 
-A gain fails `--fail-on risk`, except for an ability that needs approval, and a permission whose use the
-abilities already show.
+A gain fails `--fail-on risk`, except for an ability that needs approval, and a permission that gives no
+ability or whose use the abilities already show.
 """
 
 from __future__ import annotations
@@ -270,6 +270,7 @@ def _compare_abilities(old: Profile, new: Profile) -> Iterator[Change]:
         paths, summary = group_by_path(findings), format_ability(findings)
         detail = format_path(paths[0]) + (f"; and {len(paths) - 1} more" if paths[1:] else "")
         name = f"has more ways to {summary}" if _has_part(before, findings) else f"can now {summary}"
+        # With approval, a person still decides about each call.
         change = _gain(topics.ABILITY, name, detail, is_risky=not findings[0].tool.needs_approval)
         yield replace(change, ability=summarize_ability(findings))
     # What seems lost may only have moved into the part that is now unknown.

@@ -245,6 +245,7 @@ class Cluster:
         Set `is_generated` if a controller creates the account, without any roles.
         """
         grants = self._rbac.list_grants(name)
+        # Kubernetes creates `default` in every namespace, without roles.
         if not (
             is_generated or name[1] == "default" or self._rbac.mentions(name) or self._other.mentions(name)
         ):
@@ -265,6 +266,7 @@ class Cluster:
         # A Pod can use any account of its namespace, which may in turn run Pods elsewhere.
         footholds, visited = _list_footholds(powers), {ANY}
         for foothold in footholds:
+            # An assumed account may already do everything, so taking over others adds nothing.
             if foothold.namespace in visited or foothold.assumption:
                 continue
             visited.add(foothold.namespace)

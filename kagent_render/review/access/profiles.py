@@ -283,6 +283,7 @@ class Profiler:
         powers = [Power(Ability.RUN_CODE, extent=named_extent("shell"), qualifier="in its own container")]
         servers = {server.address.partition("/")[0]: server for server in bound}
         for host in hosts:
+            # A wildcard lets the model choose the host. A named one is the reviewer's choice.
             if ANY in host:
                 powers.append(
                     Power(Ability.SEND_DATA, extent=named_extent("hosts", host), via=(self._step(host),))
@@ -324,6 +325,7 @@ class Profiler:
                 reason = self._step(f"{use.label} is invalid or not in the repository", document, use.field)
                 profile.add_unknown(path, reason, "correct it, or save a copy of it in .kagent/external/")
             for child in called:
+                # We do not know how kagent runs agents that call each other.
                 if child.document in (*callers, document):
                     reason = self._step(f"{use.label} is part of a cycle", document, use.field)
                     profile.add_unknown(path, reason, "remove one of the calls")
@@ -485,6 +487,7 @@ def _list_v0_secrets(member: Member) -> Iterator[tuple[str, str]]:
     for use in member.uses:
         for model in use.definitions if use.kind == "ModelConfig" else ():
             yield from list_model_secrets(model)
+        # An API key was listed with its model above, and a CA's certificate is public.
         if use.kind != "Secret" or use.field[-1] in ("apiKeySecret", "caCertSecretRef"):
             continue
         secret = _name_secret(

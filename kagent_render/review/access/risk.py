@@ -1,6 +1,6 @@
 """Decide which widening changes fail `--fail-on risk`.
 
-A widening change is risky unless a table here says why it is not, so a new kind of change fails the gate.
+A widening change is risky unless a rule here says why it is not, so a new kind of change fails the gate.
 """
 
 from __future__ import annotations

@@ -69,6 +69,7 @@ class Server:
                 self.accounts.append(self._cluster.find_account((namespace, name), assumption=CHART_DEFAULT))
                 self.programs.append((configure(KAGENT_TOOLS, {}), self.accounts[-1]))
             else:
+                # The tools count as unknown, so there is no need to assume roles as well.
                 self.accounts.append(self._cluster.find_account((namespace, name), is_generated=True))
                 self.gaps.append(
                     Step(f"the path ends at {namespace}/{name}, whose workload is not in the repository")
@@ -91,6 +92,7 @@ class Server:
         )
         account = self._cluster.find_account(
             name,
+            # The server's operator creates an account with one of these names.
             is_generated=ref.kind == "MCPServer" and name[1] in (ref.name, f"{ref.name}-sa"),
             assumption="the server uses a kubeconfig or the caller's token" if has_other_login else "",
         )
@@ -109,10 +111,12 @@ class Server:
         is_complete = (
             self.programs and not self.gaps and not any(program.may_have_more for program, _ in self.programs)
         )
+        # A pin is the server's own list of its tools, so it leaves no unknown names.
         return list(dict.fromkeys([*names, *(self.pinned or ([] if is_complete else [ANY]))]))
 
     def is_cataloged(self, tool: str) -> bool:
         """Return whether the catalog describes every program that may answer a call of the tool."""
+        # A gateway sends this tool to an unknown program, which may reuse a name from the catalog.
         if self.gaps and tool.startswith(tuple(self._unknown_prefixes)):
             return False
         is_routed = not self.gaps or tool.startswith(tuple(self._prefixes))
