@@ -22,7 +22,7 @@ from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, Patch, unconfirmed
 from kagent_render.review.entrypoints import find_new_place
 from kagent_render.review.facts import REDACTED, Fact
-from kagent_render.review.fields import FieldChange, combine, compare_fields, yaml_diff
+from kagent_render.review.fields import FieldChange, combine, compare_objects, yaml_diff
 from kagent_render.review.model import SubjectSnapshot
 from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.topics import Effect
@@ -36,9 +36,10 @@ from kagent_render.sources.secrets import NAME_HASH
 
 _BOOKKEEPING: Final = re.compile(
     r"app\.kubernetes\.io/(version|managed-by|part-of)|(meta\.)?helm\.sh/(chart|release-.*)|checksum/.*|description"
-    r"|argocd\.argoproj\.io/(sync-wave|compare-options)|kubectl\.kubernetes\.io/.*|prometheus\.io/.*|.*stakater\.com/.*"
+    r"|argocd\.argoproj\.io/(sync-wave|compare-options)|kubectl\.kubernetes\.io/.*|prometheus\.io/.*"
+    r"|(\w+\.)?reloader\.stakater\.com/.*"
 )
-"""The labels and annotations that only describe an object, or that restart its Pods."""
+"""The labels and annotations that only describe an object, or that get its Pods monitored or restarted."""
 
 _RESTRICTING_KINDS: Final = ("Policy", "Authentication", "Config", "ConfigMap", "Namespace")
 """The endings of the kinds that can restrict a server, so that deleting one can add access."""
@@ -74,14 +75,20 @@ class Dependencies:
                 start += source.guess_secrets(graph)
         return _list_copies(side, graph.follow(start))
 
-    def compare_agent(self, before: AgentVersion, after: AgentVersion) -> list[Change]:
-        """Return the changes to what an agent uses in the head. What it no longer uses cannot matter."""
+    def compare_agent(self, before: AgentVersion | None, after: AgentVersion) -> list[Change]:
+        """Return the changes to what an agent uses in the head. `before` is None for a new agent.
+
+        What the agent no longer uses cannot matter. The base is trusted, so starting to use one of its
+        workloads is no change here. It is judged by the abilities that it gives.
+        """
         only_text = _list_prompt_sources(after)
         old, new = (self._collect(side, after, only_text) for side in (self._base, self._head))
-        # A renamed 0.x agent takes over the account of that name, whose annotations may give a cloud role.
-        if before.name != after.name:
+        # A new or renamed 0.x agent takes over the account of its name, which may have a cloud role.
+        if before is None or before.name != after.name:
             old = [copy for copy in old if _title(copy.document) != f"ServiceAccount {after.name}"]
         changes = list(self._compare(old, new, only_text))
+        if before is None:
+            return list(dict.fromkeys(changes))
         changes += self._compare_origins(
             [*_list_sources(before), *(copy.source for copy in old)],
             [*_list_sources(after), *(copy.source for copy in new)],
@@ -346,7 +353,7 @@ def _describe_removal(document: Document) -> Change:
 
 def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str, Any]) -> Change | None:
     """Classify the difference between two contents of an object, if any. `old` is None for a new object."""
-    fields = list(compare_fields(old or {}, new))
+    fields = list(compare_objects(old or {}, new))
     if not fields:
         return None
     # A short Secret could be guessed from its digest, so that is never shown.

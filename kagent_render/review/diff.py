@@ -288,6 +288,7 @@ class _ReviewBuilder:
             lambda side: side.files.kustomizations(project.root for project in side.projects.values())
         )
         self._old, self._new = list(base.list_agents()), list(head.list_agents())
+        self._unreviewed = tuple(find_unreviewed(base, head))
         self._output: dict[str, dict[Owner | None, list[Change]]] = {}
         self._subjects: list[Subject] = []
         self._unchanged: Counter[SubjectType] = Counter()
@@ -326,7 +327,7 @@ class _ReviewBuilder:
             dict(self._unchanged),
             tuple(self._list_errors()),
             tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
-            tuple(find_unreviewed(base, head)),
+            self._unreviewed,
             self._invalid,
             len({gap.path for gap in head.view.gaps}),
             partial(list_edited_lines, base, head),
@@ -372,8 +373,8 @@ class _ReviewBuilder:
     ) -> None:
         agent = _latest((before, after))
         owner, old, new = agent.owner, before.state if before else None, after.state if after else None
-        if after is None and agent.is_inferred and any(map(self._head.has_failed, agent.sources)):
-            return  # The agent may well remain. Its source is reported as not reviewed.
+        if after is None and agent.is_inferred and self._may_remain(agent):
+            return
         changes = [] if agent.is_inferred else self._output[place].pop(owner, [])
         changes += find_unpinned_edits(
             before.project if before else None, after.project if after else None, owner
@@ -381,6 +382,8 @@ class _ReviewBuilder:
         if before and after and before.manifests and after.manifests:
             changes += self._compare_deployment(before, after)
             old = without_dependency_facts(before, after)
+        elif after:
+            changes += self._dependencies.compare_agent(None, after)
         changes += self._access.compare_agent(before, after)
         was_invalid = _is_invalid_and_unconfigured(before)
         if was_invalid:
@@ -407,6 +410,12 @@ class _ReviewBuilder:
             self._subjects.append(add_skill_patches(subject, old_pair, owner, *skills))
         else:
             self._subjects.append(subject)
+
+    def _may_remain(self, agent: AgentVersion) -> bool:
+        """Return whether an agent may be missing from the head only because its source is not reviewed."""
+        paths = {manifest.path for manifest in agent.manifests}
+        is_unread = any(file.path in paths for file in self._unreviewed)
+        return is_unread or any(map(self._head.has_failed, agent.sources))
 
     def _compare_deployment(self, before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
         """Yield the changes to an agent that its compiled form does not show."""

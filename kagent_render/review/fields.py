@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.review.hidden import adds_hidden_text
 from kagent_render.review.textdiff import config_diff
@@ -76,6 +76,7 @@ _CONTAINER: Final = rf"{_POD}(\.(containers|initContainers)\[\])?"
 _SECURITY: Final = rf"{_CONTAINER}\.(securityContext|podSecurityContext)"
 _PROVIDERS: Final = "|".join(provider.block for provider in PROVIDERS.values())
 _AGENT: Final = r"spec(\.declarative|\.template\.inline)?"
+_VOLUME_FIELD: Final = re.compile(r"spec\.template\.spec\.(volumes|containers\[\]\.volumeMounts)\[\]\.[\w.]+")
 
 RULES: Final[Mapping[str, Rule]] = {
     # Timing, placement and size do not change what a program may do.
@@ -162,6 +163,33 @@ def compare_fields(old: Any, new: Any, path: str = "", item: str = "") -> Iterat
             f"{path}{step}".lstrip("."),
             name if step == "[]" else item,
         )
+
+
+def compare_objects(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[FieldChange]:
+    """Compare two whole objects like `compare_fields`, but judge a volume together with its mounts."""
+    old_pod, new_pod = (get_field(value, "spec", "template", "spec") for value in (old, new))
+    for field in compare_fields(old, new):
+        if _VOLUME_FIELD.fullmatch(field.path) and _is_new_scratch_volume(field.item, old_pod, new_pod):
+            yield field._replace(effect=Effect.NEUTRAL, is_risky=False)
+        else:
+            yield field
+
+
+def _is_new_scratch_volume(name: str, old_pod: Any, new_pod: Any) -> bool:
+    """Return whether a volume only gives one container an empty `/tmp`, as a read-only root often needs.
+
+    At another path it could hide a configuration file, and in two containers it would share their files.
+    """
+    volumes = [volume for volume in get_list(new_pod, "volumes") if get_field(volume, "name") == name]
+    is_empty = [set(volume) for volume in volumes] == [{"name", "emptyDir"}]
+    is_at_tmp = _list_mounts(new_pod, name) == [{"name": name, "mountPath": "/tmp"}]  # noqa: S108
+    return is_empty and is_at_tmp and not _list_mounts(old_pod, name)
+
+
+def _list_mounts(pod: Any, volume: str) -> list[Any]:
+    containers = [*get_list(pod, "initContainers"), *get_list(pod, "containers")]
+    mounts = [mount for container in containers for mount in get_list(container, "volumeMounts")]
+    return [mount for mount in mounts if get_field(mount, "name") == volume]
 
 
 def _is_routine(path: str, old: Any, new: Any) -> bool:

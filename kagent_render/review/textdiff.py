@@ -36,6 +36,9 @@ _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
+_ARN: Final = re.compile(r"\barn:aws[\w-]*:iam::\d{12}:[\w/.@+-]+")
+"""The name of a cloud role, which a reviewer must see. Its colons do not separate settings from values."""
+
 _FLAG: Final = re.compile(
     r"""(?<![\w-])(?P<name>--?[a-z][\w-]*+)["']?(?=[, \\\n]++(- +)?["']?(?P<value>[^\s"',\]-][^\s"',\]]*))"""
 )
@@ -71,7 +74,10 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
             shown.append(REDACTED_LINE)
             continue
         block_indent, text = None, checked
+        arn = _ARN.search(checked)
         for setting in _SETTING.finditer(checked):
+            if arn and arn.start() <= setting.start() < arn.end():
+                continue
             name, value = setting["name"], setting["value"]
             # An environment variable or a Helm parameter has its name and its value in separate fields.
             variable = value if name == "name" else variable

@@ -357,3 +357,75 @@ def test_invalid_agent_tells_servers_of_two_namespaces_apart(repo: Repository) -
     assert repo.run("diff").json["agents"] == []
     repo.write(files(server=remote(url=shared["spec"]["url"])))
     assert repo.run("diff").json["risky"]
+
+
+HELPER = agent(uses("k8s_get_events"), name="helper")
+
+
+@pytest.mark.parametrize(
+    ("base", "edit", "expected"),
+    [
+        pytest.param({}, {}, "widens", id="unchanged server"),
+        pytest.param(files(server=[]), files(server=server()), "risky", id="new server"),
+        pytest.param(
+            {}, files(server=server(securityContext={"privileged": True})), "risky", id="edited server"
+        ),
+        pytest.param(
+            files(account=CLOUD_ACCOUNT), files(helper=agent(name="cloud")), "risky", id="cloud role"
+        ),
+    ],
+)
+def test_dependencies_of_a_new_agent_are_reviewed(
+    repo: Repository, base: Json, edit: Json, expected: str
+) -> None:
+    assert review(repo, files(agent=agent()) | base, files(helper=HELPER) | edit) == expected
+
+
+def hardened_server(path: str, source: Json) -> dict[str, str]:
+    objects = server(
+        securityContext={"readOnlyRootFilesystem": True}, volumeMounts=[{"name": "tmp", "mountPath": path}]
+    )
+    (deployment,) = (value for value in objects if value["kind"] == "Deployment")
+    deployment["spec"]["template"]["spec"]["volumes"] = [{"name": "tmp", **source}]
+    return files(server=objects)
+
+
+@pytest.mark.parametrize(
+    ("base", "path", "source", "expected"),
+    [
+        ({}, "/tmp", {"emptyDir": {}}, "narrows"),
+        ({}, "/tmp", {"emptyDir": {"sizeLimit": "1Gi"}}, "narrows"),
+        ({}, "/etc", {"emptyDir": {}}, "risky"),
+        ({}, "/tmp", {"hostPath": {"path": "/"}}, "risky"),
+        (hardened_server("/tmp", {"configMap": {"name": "policy"}}), "/tmp", {"emptyDir": {}}, "risky"),
+    ],
+)
+def test_read_only_root_may_come_with_an_empty_tmp(
+    repo: Repository, base: Json, path: str, source: Json, expected: str
+) -> None:
+    assert review(repo, base, hardened_server(path, source)) == expected
+
+
+@pytest.mark.parametrize(("tool", "expected"), [("reloader", "neutral"), ("config.xposer", "risky")])
+def test_only_reloader_annotations_are_ignored(repo: Repository, tool: str, expected: str) -> None:
+    objects = server()
+    (service,) = (value for value in objects if value["kind"] == "Service")
+    service["metadata"]["annotations"] = {f"{tool}.stakater.com/auto": "true"}
+    assert review(repo, {}, files(server=objects)) == expected
+
+
+def test_weaker_account_is_not_said_to_lose_permissions(repo: Repository) -> None:
+    review(repo, with_account("old"), with_account("new") | files(roles=[]))
+    changes = repo.run("diff").json["agents"][0]["changes"]
+    assert [change["name"] for change in changes if change["topic"] == "permission"] == [
+        "unlike ServiceAccount ops/old, ServiceAccount ops/new may not do everything in all namespaces"
+    ]
+
+
+def test_syntax_error_is_not_reported_as_a_removed_agent(repo: Repository) -> None:
+    repo.write(files(agent=agent(), model=model()))
+    repo.commit()
+    repo.write({"agent.yaml": to_yaml([agent()]) + "a: [\n"})
+    result = repo.run("diff").json
+    assert (result["verdict"], result["risky"]) == ("1 file not reviewed", True)
+    assert "not valid YAML" in str(result["unreviewed"])

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, compare_skill_files
-from kagent_render.review.textdiff import unified_diff
+from kagent_render.review.textdiff import redact_settings, unified_diff
 
 _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
 _TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
@@ -135,3 +135,10 @@ def test_large_file_is_described_by_size_and_mode() -> None:
     (patch,) = compare_skill_files(large, program)
     assert patch.lines == ()
     assert patch.note.startswith("now executable; before: 256.0 KiB")
+
+
+def test_cloud_role_is_shown_but_not_a_password_beside_it() -> None:
+    role = "role-arn: arn:aws:iam::123456789012:role/Admin"
+    lines = [role, f"{role}, password: x7Kq92mZpL4vB8nR"]
+    assert redact_settings(lines)[0] == role
+    assert "x7Kq" not in redact_settings(lines)[1]

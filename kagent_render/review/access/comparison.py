@@ -330,7 +330,9 @@ def _compare_permissions(old: Profile, new: Profile) -> Iterator[Change]:
             patch = Patch("", ChangeKind.ADDED, tuple(f"+{line}" for line in lines))
             yield replace(change, patches=(patch,) if lines[1:] else ())
         if owner and (lost := _subtract_grants(before, after, None)):
-            yield _loss(topics.PERMISSION, f"{owner} may no longer {_summarize(_format_grants(lost))}")
+            previous = format_names(sorted(set(map(str, old.accounts[holder]))))
+            subject = f"{owner} may no longer" if owner == previous else f"unlike {previous}, {owner} may not"
+            yield _loss(topics.PERMISSION, f"{subject} {_summarize(_format_grants(lost))}")
 
 
 def _compare_switched_accounts(old: Sequence[Account], new: Sequence[Account]) -> list[Grant]:
