@@ -54,6 +54,13 @@ class _Copy(NamedTuple):
     source: Source
 
 
+class _Usage(NamedTuple):
+    """The objects that some agents use, by namespace and title, and the labels of their outermost builds."""
+
+    objects: set[tuple[str | None, str]]
+    builds: set[str]
+
+
 class Dependencies:
     """Compares dependencies between the base and the head."""
 
@@ -83,19 +90,18 @@ class Dependencies:
         """
         only_text = _list_prompt_sources(after)
         old, new = (self._collect(side, after, only_text) for side in (self._base, self._head))
-        # A new or renamed 0.x agent takes over the account of its name, which may have a cloud role.
-        if before is None or before.name != after.name:
-            old = [copy for copy in old if _title(copy.document) != f"ServiceAccount {after.name}"]
+        # An account may have a cloud role, which no ability shows. So it is new to each agent that takes it.
+        taken = _list_own_accounts(after) - (_list_own_accounts(before) if before else set())
+        old = [copy for copy in old if _title(copy.document) not in taken]
         changes = list(self._compare(old, new, only_text))
-        if before is None:
-            return list(dict.fromkeys(changes))
         changes += self._compare_origins(
-            [*_list_sources(before), *(copy.source for copy in old)],
+            [*(_list_sources(before) if before else ()), *(copy.source for copy in old)],
             [*_list_sources(after), *(copy.source for copy in new)],
+            is_new_agent=before is None,
         )
         if after.project.compilation and after.project.compilation.config.locks_only:
             # kagent's controller looks references up in the cluster. Rendered output has them built in.
-            changes += self._find_undeployed(before, after)
+            changes += self._find_undeployed(_list_usage([before]) if before else self._base_usage, after)
         return list(dict.fromkeys(changes))
 
     def _collect(self, side: Side, agent: AgentVersion, only_text: set[str]) -> list[_Copy]:
@@ -204,7 +210,9 @@ class Dependencies:
                 changes.append(_describe_removal(copy.document))
         return [change for change in changes if change]
 
-    def _compare_origins(self, old: Iterable[Source], new: Iterable[Source]) -> Iterator[Change]:
+    def _compare_origins(
+        self, old: Iterable[Source], new: Iterable[Source], *, is_new_agent: bool
+    ) -> Iterator[Change]:
         """Report deployers that now read another repository or branch, whose content nobody reviewed."""
         before, after = _list_origins(self._base, old), _list_origins(self._head, new)
         # A deployer may be renamed or added, as long as it reads a source that the base already trusts.
@@ -214,8 +222,8 @@ class Dependencies:
             for copy in after
             if _title(copy.document) in old_names or _read_origin(copy.document) not in self._base_origins
         ]
-        # A first deployer has nothing to be compared with. `entrypoints.py` judges new deployments.
-        for change in self._compare(before, kept) if before else ():
+        # `entrypoints.py` reports the first deployer of an existing agent.
+        for change in self._compare(before, kept) if before or is_new_agent else ():
             if change.widens:
                 yield replace(change, is_risky=True)
 
@@ -224,15 +232,19 @@ class Dependencies:
         settings = [document for source in self._base.inventory.sources for document in source.settings]
         return [_read_origin(document) for document in self._base.inventory.graph.follow(settings)]
 
-    def _find_undeployed(self, before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
+    @cached_property
+    def _base_usage(self) -> _Usage:
+        """What any agent of the base relies on. A new agent has no earlier version to compare with."""
+        return _list_usage(self._base.list_agents())
+
+    def _find_undeployed(self, before: _Usage, after: AgentVersion) -> Iterator[Change]:
         """Report the objects that an agent starts to use, if their manifests may never be applied.
 
         The cluster may already have an object with that name, and a harmless manifest could stand in for it.
         """
-        known = {(document.ref.kind, document.ref.name) for document in before.used}
         for document in after.used:
             if (
-                (document.ref.kind, document.ref.name) in known
+                (document.ref.namespace, _title(document)) in before.objects
                 or is_external(document)
                 or document in after.manifests
             ):
@@ -244,18 +256,34 @@ class Dependencies:
                 note = "the review cannot confirm that this manifest is deployed with the agent"
                 yield unconfirmed(topics.DEPENDENCY, _title(document), ChangeKind.ADDED, note)
 
-    def _is_applied(self, source: Source, before: AgentVersion, after: AgentVersion) -> bool:
+    def _is_applied(self, source: Source, before: _Usage, after: AgentVersion) -> bool:
         # If the agent is a loose file too, whatever applies it is taken to apply the other loose files.
         if source.is_plain and all(own.is_plain for own in after.sources):
             return True
         # A kustomization or deployer that the pull request adds is no proof, because nothing may apply it.
         top = source.chain[0]
-        trusted = {own.chain[0].label for own in (*after.sources, *_list_sources(before))}
+        trusted = before.builds | {own.chain[0].label for own in after.sources}
         return top.label in trusted or top.label in self._base_deployers
 
     @cached_property
     def _base_deployers(self) -> set[str]:
         return {source.chain[0].label for source in self._base.inventory.sources if source.definition}
+
+
+def _list_usage(agents: Iterable[AgentVersion]) -> _Usage:
+    usage = _Usage(set(), set())
+    for agent in agents:
+        usage.objects.update((document.ref.namespace, _title(document)) for document in agent.used)
+        usage.builds.update(source.chain[0].label for source in _list_sources(agent))
+    return usage
+
+
+def _list_own_accounts(agent: AgentVersion) -> set[str]:
+    """Return the titles of the accounts that an agent's Pod may run as. On 0.x, one has the agent's name."""
+    references = [reference for manifest in agent.manifests for reference in list_references(manifest)]
+    return {
+        f"ServiceAccount {reference.name}" for reference in references if reference.kind == "ServiceAccount"
+    }
 
 
 def _list_prompt_sources(agent: AgentVersion) -> set[str]:

@@ -382,7 +382,7 @@ class _ReviewBuilder:
         if before and after and before.manifests and after.manifests:
             changes += self._compare_deployment(before, after)
             old = without_dependency_facts(before, after)
-        elif after:
+        elif after and after.manifests:  # The base has no such agent, or only its lock.
             changes += self._dependencies.compare_agent(None, after)
         changes += self._access.compare_agent(before, after)
         was_invalid = _is_invalid_and_unconfigured(before)

@@ -1,7 +1,8 @@
 """Compare two versions of a Kubernetes object field by field.
 
 `RULES` lists the fields that are harmless or have a direction. A change to any other field is widening,
-whatever its depth, so a field that Kubernetes or kagent adds later cannot pass unnoticed.
+whatever its depth, so a field that Kubernetes or kagent adds later cannot pass unnoticed. One rule needs
+several fields, and so is not in the table: `_is_new_scratch_volume`.
 """
 
 from __future__ import annotations
@@ -36,6 +37,13 @@ def _text(old: Any, new: Any) -> Effect:
 
 def _narrows_if(is_safer: Callable[[Any, Any], object]) -> Rule:
     return lambda old, new: Effect.NARROWS if is_safer(old, new) else None
+
+
+def _account_token(old: Any, new: Any) -> Effect:
+    """Classify a ServiceAccount's `automountServiceAccountToken`, which is true by default."""
+    if new is False:
+        return Effect.NARROWS
+    return Effect.NEUTRAL if old in (None, True) else Effect.WIDENS
 
 
 def _is_subset(part: Any, whole: Any) -> bool:
@@ -98,9 +106,8 @@ RULES: Final[Mapping[str, Rule]] = {
     rf"{_SECURITY}\.(runAsNonRoot|readOnlyRootFilesystem)": _narrows_if(lambda _, new: new is True),
     rf"{_SECURITY}\.allowPrivilegeEscalation": _narrows_if(lambda _, new: new is False),
     # Without its token, a Pod cannot use its account's roles.
-    rf"{_POD}\.automountServiceAccountToken|automountServiceAccountToken": _narrows_if(
-        lambda _, new: new is False
-    ),
+    rf"{_POD}\.automountServiceAccountToken": _narrows_if(lambda _, new: new is False),
+    "automountServiceAccountToken": _account_token,
     # These expose the node or the connection. They are off by default, so removing one turns it off.
     rf"{_SECURITY}\.privileged|{_POD}\.host(Network|PID|IPC)|spec\.tls\.disableVerify": _narrows_if(
         lambda _, new: not new
@@ -181,9 +188,10 @@ def _is_new_scratch_volume(name: str, old_pod: Any, new_pod: Any) -> bool:
     At another path it could hide a configuration file, and in two containers it would share their files.
     """
     volumes = [volume for volume in get_list(new_pod, "volumes") if get_field(volume, "name") == name]
-    is_empty = [set(volume) for volume in volumes] == [{"name", "emptyDir"}]
+    is_empty = len(volumes) == 1 and volumes[0].keys() == {"name", "emptyDir"}
     is_at_tmp = _list_mounts(new_pod, name) == [{"name": name, "mountPath": "/tmp"}]  # noqa: S108
-    return is_empty and is_at_tmp and not _list_mounts(old_pod, name)
+    hides_named_file = "/tmp/" in str(old_pod)  # noqa: S108
+    return is_empty and is_at_tmp and not hides_named_file and not _list_mounts(old_pod, name)
 
 
 def _list_mounts(pod: Any, volume: str) -> list[Any]:
@@ -199,6 +207,9 @@ def _is_routine(path: str, old: Any, new: Any) -> bool:
     """
     if re.fullmatch(rf"{_CONTAINER}\.image", path):
         return image_repository(str(old)) == image_repository(str(new))
+    # The same holds for an account's pull secret, which only the kubelet reads.
+    if path == "imagePullSecrets[].name":
+        return True
     return bool(
         re.fullmatch(r"data\.\w*IMAGE_TAG|secretValues|spec\.encryptedData\..*", path) and old and new
     )

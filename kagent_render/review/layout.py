@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -76,6 +76,7 @@ def build_blocks(review: Review) -> list[Block]:
     for title in set(map(format_title, removed)) - edited:
         lines.pop(title, None)
 
+    _drop_repeated_diffs(cards.values())
     blocks = [Block(f"{title}, a new agent", card) for title, card in cards.items()]
     if len(cards) > _MAX_CARDS:
         summaries = [_summarize_card(agent, cards[format_title(agent)]) for agent in added]
@@ -158,6 +159,18 @@ def _name_paths(lines: Sequence[Line]) -> list[Line]:
         is_named = not line.path or line.text.endswith(f" {line.path}")
         named.append(line if is_named else replace(line, text=f"{line.path}: {line.text}"))
     return named
+
+
+def _drop_repeated_diffs(cards: Iterable[list[Line]]) -> None:
+    """Keep each risky diff only in the first card that has it. A chart's ten agents share one tool server."""
+    shown: set[Patch] = set()
+    for card in cards:
+        for index, line in enumerate(card):
+            if line.mark == RISK:
+                card[index] = replace(
+                    line, patches=tuple(patch for patch in line.patches if patch not in shown)
+                )
+                shown.update(line.patches)
 
 
 def _summarize_card(agent: Subject, card: Sequence[Line]) -> Line:

@@ -17,6 +17,7 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import SkippedEntry, SkipReason
 from kagent_render.manifests.objects import get_field, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
@@ -49,7 +50,6 @@ _FILE_NAME: Final = re.compile(rb"[\w./-]+")
 _LIST_THE_CHART: Final = (
     "read the diff; to have it built, list the chart and its values in `spec.entrypoints`"
 )
-_CORRECT_YAML: Final = "correct its syntax; if it is a template, read the diff"
 _USE_MANIFESTS: Final = "read the diff, or exclude the file in `spec.sources` if it deploys no agent"
 
 
@@ -91,6 +91,13 @@ class UnreadFinder:
             return None  # The file is commented out. Beyond ASCII, YAML has other line breaks.
         if commands := [command for command in _HELM_COMMAND.findall(data) if mentions_kagent(command)]:
             return self._check_script(path, commands)
+        # A script or template can apply manifests itself. Dropping NUL bytes finds them in UTF-16 too.
+        if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):
+            unbuilt = self._gap(path, "this file has kagent objects that nothing builds", _USE_MANIFESTS)
+            return self._check_syntax(path) or unbuilt
+        if self._is_kagent_values(path):
+            gap = self._gap(path, "nothing in the repository builds this file", _LIST_THE_CHART)
+            return replace(gap, content=parse_values(data), restricts=True)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
         is_invalid = (
             path.endswith((".yaml", ".yml")) and b"apiVersion" in data and not self._checkout.documents(path)
@@ -100,13 +107,16 @@ class UnreadFinder:
             and re.search(rb"(?m)^[^#\n]*kind", data)
             and (path in self._relevant or mentions_kagent(data))
         ):
-            return self._gap(path, "this manifest is not valid YAML", _CORRECT_YAML)
-        # A script or template can apply manifests itself. Dropping NUL bytes finds them in UTF-16 too.
-        if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):
-            return self._gap(path, "this file has kagent objects that nothing builds", _USE_MANIFESTS)
-        if self._is_kagent_values(path):
-            gap = self._gap(path, "nothing in the repository builds this file", _LIST_THE_CHART)
-            return replace(gap, content=parse_values(data), restricts=True)
+            return self._gap(path, "this manifest is not valid YAML", _USE_MANIFESTS)
+        return None
+
+    def _check_syntax(self, path: str) -> Gap | None:
+        try:
+            if path.endswith((".yaml", ".yml")):
+                read_yaml(self._read(path))
+        except YAMLInvalidError as error:
+            message = f"this manifest is not valid YAML at line {error.line}"
+            return self._gap(path, message, f"correct it; if it is a template, {_USE_MANIFESTS}")
         return None
 
     def _check_program(self, path: str, program: str) -> Gap | None:

@@ -25,6 +25,7 @@ from tests.access.objects import (
 )
 from tests.compiler.targets.shop import write_shop
 from tests.inputs.repository import Repository
+from tests.running import run
 
 VIEW = binding("reader", "view")
 EVENTS, READER, DELETER = (
@@ -360,12 +361,23 @@ def test_invalid_agent_tells_servers_of_two_namespaces_apart(repo: Repository) -
 
 
 HELPER = agent(uses("k8s_get_events"), name="helper")
+AS_CLOUD = {"serviceAccountName": "cloud"}
+PLAIN_ACCOUNT = manifest(
+    "ServiceAccount", "ops/helper", automountServiceAccountToken=True, imagePullSecrets=[{"name": "pull"}]
+)
 
 
 @pytest.mark.parametrize(
     ("base", "edit", "expected"),
     [
         pytest.param({}, {}, "widens", id="unchanged server"),
+        pytest.param({}, files(account=PLAIN_ACCOUNT), "widens", id="plain account"),
+        pytest.param(
+            files(account=CLOUD_ACCOUNT, agent=agent(deployment=AS_CLOUD)),
+            files(helper=agent(name="helper", deployment=AS_CLOUD)),
+            "risky",
+            id="cloud role of another agent",
+        ),
         pytest.param(files(server=[]), files(server=server()), "risky", id="new server"),
         pytest.param(
             {}, files(server=server(securityContext={"privileged": True})), "risky", id="edited server"
@@ -381,9 +393,47 @@ def test_dependencies_of_a_new_agent_are_reviewed(
     assert review(repo, files(agent=agent()) | base, files(helper=HELPER) | edit) == expected
 
 
-def hardened_server(path: str, source: Json) -> dict[str, str]:
+def application(path: str, branch: str = "main") -> dict[str, str]:
+    source = {"repoURL": "https://example.com/ops.git", "targetRevision": branch, "path": path}
+    spec = {"source": source, "destination": {"namespace": "ops"}}
+    return files(**{path: manifest("Application", f"argocd/{path}", "argoproj.io/v1alpha1", spec=spec)})
+
+
+@pytest.mark.parametrize(
+    ("branch", "model_directory", "is_risky"),
+    [("main", "old", False), ("main", "new", False), ("unreviewed", "new", True), ("main", "docs", True)],
+)
+def test_new_agent_must_be_deployed_as_it_is_reviewed(
+    repo: Repository, branch: str, model_directory: str, is_risky: bool
+) -> None:
+    repo.write(application("old") | {"old/all.yaml": to_yaml([agent(), model()])})
+    repo.commit()
+    own_model = model() | {"metadata": {"namespace": "ops", "name": "own"}}
+    repo.write(
+        application("new", branch) | {"new/agent.yaml": to_yaml([agent(name="helper", modelConfig="own")])}
+    )
+    repo.write({f"{model_directory}/model.yaml": to_yaml([own_model])})
+    assert repo.run("diff").json["risky"] == is_risky
+
+
+def test_server_of_several_new_agents_is_printed_once(repo: Repository) -> None:
+    review(repo, files(agent=[], server=[]), files(agent=[READER, HELPER], server=server()))
+    assert run("diff", cwd=repo.path).out.count(TOOLS_IMAGE) == 1
+
+
+def test_empty_tmp_may_not_hide_a_named_file(repo: Repository) -> None:
+    args = ["--config=/tmp/policy.toml"]
+    assert (
+        review(repo, files(server=server(args=args)), hardened_server("/tmp", {"emptyDir": {}}, args=args))
+        == "risky"
+    )
+
+
+def hardened_server(path: str, source: Json, **container: object) -> dict[str, str]:
     objects = server(
-        securityContext={"readOnlyRootFilesystem": True}, volumeMounts=[{"name": "tmp", "mountPath": path}]
+        securityContext={"readOnlyRootFilesystem": True},
+        volumeMounts=[{"name": "tmp", "mountPath": path}],
+        **container,
     )
     (deployment,) = (value for value in objects if value["kind"] == "Deployment")
     deployment["spec"]["template"]["spec"]["volumes"] = [{"name": "tmp", **source}]
