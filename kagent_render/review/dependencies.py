@@ -94,11 +94,13 @@ class Dependencies:
         taken = _list_own_accounts(after) - (_list_own_accounts(before) if before else set())
         old = [copy for copy in old if _title(copy.document) not in taken]
         changes = list(self._compare(old, new, only_text))
-        changes += self._compare_origins(
-            [*(_list_sources(before) if before else ()), *(copy.source for copy in old)],
-            [*_list_sources(after), *(copy.source for copy in new)],
-            is_new_agent=before is None,
-        )
+        sources = [*_list_sources(after), *(copy.source for copy in new)]
+        if before:
+            changes += self._compare_origins(
+                [*_list_sources(before), *(copy.source for copy in old)], sources
+            )
+        else:
+            changes += self._find_untrusted_origins(sources)
         if after.project.compilation and after.project.compilation.config.locks_only:
             # kagent's controller looks references up in the cluster. Rendered output has them built in.
             changes += self._find_undeployed(_list_usage([before]) if before else self._base_usage, after)
@@ -210,9 +212,7 @@ class Dependencies:
                 changes.append(_describe_removal(copy.document))
         return [change for change in changes if change]
 
-    def _compare_origins(
-        self, old: Iterable[Source], new: Iterable[Source], *, is_new_agent: bool
-    ) -> Iterator[Change]:
+    def _compare_origins(self, old: Iterable[Source], new: Iterable[Source]) -> Iterator[Change]:
         """Report deployers that now read another repository or branch, whose content nobody reviewed."""
         before, after = _list_origins(self._base, old), _list_origins(self._head, new)
         # A deployer may be renamed or added, as long as it reads a source that the base already trusts.
@@ -223,9 +223,16 @@ class Dependencies:
             if _title(copy.document) in old_names or _read_origin(copy.document) not in self._base_origins
         ]
         # `entrypoints.py` reports the first deployer of an existing agent.
-        for change in self._compare(before, kept) if before or is_new_agent else ():
+        for change in self._compare(before, kept) if before else ():
             if change.widens:
                 yield replace(change, is_risky=True)
+
+    def _find_untrusted_origins(self, sources: Iterable[Source]) -> Iterator[Change]:
+        """Report the deployers of a new agent that read a repository or branch which the base does not."""
+        origins = _list_origins(self._head, sources)
+        return self._compare(
+            [], [copy for copy in origins if _read_origin(copy.document) not in self._base_origins]
+        )
 
     @cached_property
     def _base_origins(self) -> list[object]:

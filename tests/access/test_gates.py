@@ -479,3 +479,14 @@ def test_syntax_error_is_not_reported_as_a_removed_agent(repo: Repository) -> No
     result = repo.run("diff").json
     assert (result["verdict"], result["risky"]) == ("1 file not reviewed", True)
     assert "not valid YAML" in str(result["unreviewed"])
+
+
+def test_new_agent_in_another_source_of_an_application(repo: Repository) -> None:
+    sources = [{"repoURL": "https://example.com/ops.git", "path": path} for path in ("tools", "agents")]
+    spec = {"sources": sources, "destination": {"namespace": "ops"}}
+    repo.write(files(deployer=manifest("Application", "argocd/all", "argoproj.io/v1alpha1", spec=spec)))
+    repo.write({"tools/all.yaml": to_yaml(server()), "agents/all.yaml": to_yaml([agent(), model()])})
+    repo.commit()
+    repo.write({"agents/helper.yaml": to_yaml([HELPER])})
+    result = repo.run("diff").json
+    assert (result["verdict"], result["risky"]) == ("1 new agent", False)
