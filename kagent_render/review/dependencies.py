@@ -55,7 +55,7 @@ class _Copy(NamedTuple):
 
 
 class _Usage(NamedTuple):
-    """The objects that some agents use, by namespace and title, and the labels of their outermost builds."""
+    """The objects that some agents use, as (namespace, `KIND NAME`), and the builds that deploy them."""
 
     objects: set[tuple[str | None, str]]
     builds: set[str]
@@ -228,7 +228,7 @@ class Dependencies:
                 yield replace(change, is_risky=True)
 
     def _find_untrusted_origins(self, sources: Iterable[Source]) -> Iterator[Change]:
-        """Report the deployers of a new agent that read a repository or branch which the base does not."""
+        """Report a new agent's deployers whose settings, such as the branch, match none in the base."""
         origins = _list_origins(self._head, sources)
         return self._compare(
             [], [copy for copy in origins if _read_origin(copy.document) not in self._base_origins]
@@ -286,7 +286,7 @@ def _list_usage(agents: Iterable[AgentVersion]) -> _Usage:
 
 
 def _list_own_accounts(agent: AgentVersion) -> set[str]:
-    """Return the titles of the accounts that an agent's Pod may run as. On 0.x, one has the agent's name."""
+    """Return `ServiceAccount NAME` for each account that an agent names, or that kagent creates for it."""
     references = [reference for manifest in agent.manifests for reference in list_references(manifest)]
     return {
         f"ServiceAccount {reference.name}" for reference in references if reference.kind == "ServiceAccount"
