@@ -6,10 +6,14 @@ import os
 import sys
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 
 import click
 
+from kagent_render.access.evaluation import Access, evaluate
+from kagent_render.access.grants import Step
+from kagent_render.access.profiles import Profile, ProjectSettings
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
@@ -19,18 +23,20 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
+from kagent_render.manifests.config import config_path
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_repository_files, open_roots
 from kagent_render.review.model import Unreviewed
-from kagent_render.sources.inventory import Inventory
+from kagent_render.sources.references import is_agent
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Selection:
     """A compiled project. `agents` has the display name of each selected agent and PlatformAgent."""
 
@@ -38,11 +44,39 @@ class Selection:
     preparation: Preparation
     agents: Mapping[Owner, str]
     view: RepositoryView
+    access: Sequence[Access]
 
-    @property
-    def inventory(self) -> Inventory:
-        """What the whole repository deploys."""
-        return self.view.inventory
+    def find_profiles(self, owner: Owner) -> list[Profile]:
+        """Return what an agent has in each environment that deploys it. There is at least one profile."""
+        profiles = []
+        for manifest in self._manifests.get((owner.namespace, _spellings(owner)[0]), ()):
+            for access in self.access:
+                for profile in access.find_profiles(manifest):
+                    if self._is_own(profile, manifest) and (
+                        not profile.harness or profile.harness == getattr(owner, "harness", "")
+                    ):
+                        profiles.append(profile)
+        if not profiles:
+            profiles.append(Profile(self.access[0].environment, "", ProjectSettings()))
+            profiles[0].add_unknown("", Step("nothing deploys the agent as it is compiled"))
+        return profiles
+
+    def _is_own(self, profile: Profile, manifest: Document) -> bool:
+        """Return whether a profile is for this project's copy of an agent. Others may have an equal one."""
+        if self.root.inferred:
+            return any(
+                source in profile.environment.stacks
+                for source in self.root.inferred.agents.get(manifest.ref, ())
+            )
+        config = profile.project.config
+        return config is None or config.path == config_path(self.root.repo_path)
+
+    @cached_property
+    def _manifests(self) -> dict[tuple[str, str], list[Document]]:
+        manifests: dict[tuple[str, str], list[Document]] = {}
+        for agent in filter(is_agent, self.preparation.documents):
+            manifests.setdefault((agent.ref.namespace or "", agent.ref.name or ""), []).append(agent)
+        return manifests
 
     @property
     def name(self) -> str:
@@ -125,8 +159,10 @@ def _open(options: CliOptions) -> list[Selection]:
         # An empty project lets the caller say what could not be read. Otherwise report the missing project.
         roots = [view.open_empty_root()] if view.gaps else [_report_no_agents(options)]
     compiled += [(root, _compile(root, options)) for root in roots]
+    access = evaluate(view, compiled)
     return [
-        Selection(root, preparation, _name_agents(root, preparation), view) for root, preparation in compiled
+        Selection(root, preparation, _name_agents(root, preparation), view, access)
+        for root, preparation in compiled
     ]
 
 

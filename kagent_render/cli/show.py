@@ -6,11 +6,12 @@ import shutil
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cache
 from typing import Any, Final
 
 import click
 
+from kagent_render.access.report import describe_abilities
+from kagent_render.access.table import format_html, format_markdown, format_table
 from kagent_render.cli.options import (
     CliOptions,
     charts_option,
@@ -31,9 +32,6 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review import topics
-from kagent_render.review.access.profiles import Deployment, Profiler
-from kagent_render.review.access.report import describe_abilities, list_written_servers
-from kagent_render.review.access.table import format_html, format_markdown, format_table
 from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.facts import REDACTED
 from kagent_render.review.model import JSON_VERSION
@@ -100,27 +98,22 @@ def _truncate(markdown: str, max_bytes: int) -> str:
 
 def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
     """Yield the JSON of each project's selected agents."""
-    # The projects of one repository have the same objects.
-    index = cache(lambda inventory: Deployment(inventory.objects))
-    profilers = [
-        Profiler(project.root, project.preparation, index(project.inventory)) for project in projects
-    ]
-    # A fix must suit every user of a server, including the agents that are not selected.
-    profiles = (profiler.profile(pair) for profiler in profilers for pair in profiler.outcomes)
-    written_servers = list_written_servers(profiles) if has_paths else set()
-    for project, profiler in zip(projects, profilers, strict=True):
+    for project in projects:
         agents = []
         for owner, details in _describe(project):
-            identity = {
-                "id": project.agents[owner],
-                "namespace": owner.namespace,
-                "project": project.name,
-                "deadEnds": profiler.profile(owner).dead_ends,
-                "abilities": describe_abilities(
-                    profiler.profile(owner), written_servers, has_paths=has_paths
-                ),
-            }
-            agents.append(identity | details)
+            identity = {"id": project.agents[owner], "namespace": owner.namespace, "project": project.name}
+            # Environments in which the agent can do the same share one entry.
+            entries: dict[str, _Json] = {}
+            for profile in project.find_profiles(owner):
+                ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
+                access = {
+                    "deadEnds": sorted(ends),
+                    "abilities": describe_abilities(profile, has_paths=has_paths),
+                }
+                key = repr(describe_abilities(profile, has_paths=False))
+                entry = entries.setdefault(key, {**identity, "environment": "", **access, **details})
+                entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
+            agents += entries.values()
         yield agents
 
 
@@ -175,9 +168,9 @@ def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterato
 
 def _format_ability(ability: _Json, style: Style) -> Iterator[str]:
     yield (style.bold if ability["approval"] else style.bad)(f"  Can {printable(ability['summary'])}")
-    for path, fix in zip(ability["via"], ability["fixes"], strict=True):
+    for path in ability["via"]:
         steps = path.replace(" → ", "\n→ ").split("\n")
-        yield from _format_rows([("Path", steps), ("Fix", filter(None, [fix]))], "    ", style)
+        yield from _format_rows([("Path", steps)], "    ", style)
     yield ""
 
 

@@ -150,6 +150,11 @@ def admits_other_namespaces(spec: Any) -> bool:
     return get_field(spec, "allowedNamespaces", "from") in ("All", "Selector")
 
 
+def image_repository(image: str) -> str:
+    """Return an image's name without its tag and digest."""
+    return re.sub(r":[^:/]*$", "", image.partition("@")[0])
+
+
 def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:
     """Yield the path and the text of every string in JSON-compatible data."""
     if isinstance(value, str):

@@ -25,12 +25,13 @@ from kagent_render.pipeline.roots import Root, open_directory, open_roots_at
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.checkout import Checkout, is_within, parent_paths
 from kagent_render.sources.discovery import discover_sources
-from kagent_render.sources.environments import CompiledObjects, Environment, infer_environments
 from kagent_render.sources.git.command import GitRunner
+from kagent_render.sources.graph import ObjectGraph
+from kagent_render.sources.inferred import CompiledObjects, InferredProject, infer_projects, list_used
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.readers import WorkTree
-from kagent_render.sources.references import ObjectGraph, is_agent
+from kagent_render.sources.references import is_agent, list_references
 from kagent_render.sources.releases import Release, RemoteChart, read_listed
 
 _CHART_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "ConfigMap")
@@ -98,19 +99,19 @@ class RepositoryView:
     ) -> None:
         self._options = options
         selected = open_directory(options, reader)
-        self._top = (
+        self.top = (
             open_directory(replace(options, path=selected.repository), reader)
             if selected.repository
             else selected
         )
-        files = self._top.files if options.stdin is None else MemoryFiles({"stdin.yaml": options.stdin})
+        files = self.top.files if options.stdin is None else MemoryFiles({"stdin.yaml": options.stdin})
         checkout = Checkout(files)
         listing = checkout.listing
         self._ignored = self._list_ignored(files)
         directories = (
-            posixpath.join(self._top.repo_path, path).rstrip("/") for path in roots_among(listing.paths)
+            posixpath.join(self.top.repo_path, path).rstrip("/") for path in roots_among(listing.paths)
         )
-        roots = open_roots_at(options, directories, self._top.repository_files)
+        roots = open_roots_at(options, directories, self.top.repository_files)
         self._projects = {
             self._relative(root): root for root in roots if "/." not in f"/{self._relative(root)}"
         }
@@ -141,14 +142,14 @@ class RepositoryView:
         )
 
     def _relative(self, root: Root) -> str:
-        return root.repo_path.removeprefix(self._top.repo_path).lstrip("/")
+        return root.repo_path.removeprefix(self.top.repo_path).lstrip("/")
 
     def _list_ignored(self, files: Reader) -> set[str]:
         """Return the untracked paths that Git ignores, such as `.terraform`. No commit will have them."""
-        if isinstance(files, WorkTree) and self._top.repository:
+        if isinstance(files, WorkTree) and self.top.repository:
             with suppress(RenderError):
                 arguments = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]
-                result = GitRunner(self._top.repository).run("-c", "core.fsmonitor=false", *arguments)
+                result = GitRunner(self.top.repository).run("-c", "core.fsmonitor=false", *arguments)
                 return {path.rstrip("/") for path in result.text.split("\0") if path}
         return set()
 
@@ -203,30 +204,32 @@ class RepositoryView:
     def infer_roots(self) -> list[Root]:
         """Return projects for the selected agents that no project compiles as they are deployed."""
         compiled = CompiledObjects(self.project_documents)
-        environments = infer_environments(self.inventory, compiled, self._is_selected, self._find_namespace)
-        if len(environments) == 1:
-            environments[0].name = ""
+        projects = infer_projects(self.inventory, compiled, self.is_selected, self.find_namespace)
+        if len(projects) == 1:
+            projects[0].name = ""
         return [
-            replace(self._top, config=environment.config, diagnostics=(), inferred=environment)
-            for environment in environments
+            replace(self.top, config=project.config, diagnostics=(), inferred=project) for project in projects
         ]
 
     def open_empty_root(self) -> Root:
         """Return a project without agents, for a repository in which nothing could be built."""
-        assert self._top.config is not None
-        return replace(self._top, inferred=Environment("", self._top.config))
+        assert self.top.config is not None
+        return replace(self.top, inferred=InferredProject("", self.top.config))
 
-    def _find_project(self, source: Source) -> Root | None:
+    def find_project(self, source: Source) -> Root | None:
+        """Return the project whose directory holds a source, if there is one."""
         return next(
             (self._projects[parent] for parent in parent_paths(source.path) if parent in self._projects), None
         )
 
-    def _find_namespace(self, source: Source) -> str | None:
-        project = self._find_project(source)
+    def find_namespace(self, source: Source) -> str | None:
+        """Return the namespace that the user has set for a source's objects that have none."""
+        project = self.find_project(source)
         return self._options.namespace or (project.config.namespace if project and project.config else None)
 
-    def _is_selected(self, source: Source) -> bool:
-        project = self._find_project(source)
+    def is_selected(self, source: Source) -> bool:
+        """Return whether the user asked about the agents of a source."""
+        project = self.find_project(source)
         # An invalid configuration is an error already, and we cannot tell what it covers.
         if (project and project.config is None) or self.is_excluded(source.path):
             return False
@@ -243,11 +246,12 @@ def find_chart_objects(
     `run`, `test` and `tools` add them to the project. If a chart cannot be built, its objects stay missing.
     """
     own = ObjectGraph(documents)
-    own.follow(filter(is_agent, documents))
-    missing = sorted(
-        (reference for reference in own.missing if reference.is_compiled and reference.kind in _CHART_KINDS),
-        key=str,
-    )
+    missing = []
+    for agent in filter(is_agent, documents):
+        for document in list_used(own, agent):
+            for reference in list_references(document):
+                if reference.is_compiled and reference.kind in _CHART_KINDS and not own.find(*reference[:3]):
+                    missing.append(reference)
     if not missing:
         return []
     with open_render_cache(enabled=options.uses_render_cache) as builds:

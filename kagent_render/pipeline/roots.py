@@ -49,7 +49,7 @@ from kagent_render.sources.git.repository import (
 from kagent_render.sources.readers import GitIndex, GitRevision, WorkTree
 
 if TYPE_CHECKING:
-    from kagent_render.sources.environments import Environment
+    from kagent_render.sources.inferred import InferredProject
 
 EMPTY_TREE: Final = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
 """Git's ID of a tree without files. As a revision, it stands for the time before the first commit."""
@@ -93,7 +93,7 @@ class Root:
     diagnostics: tuple[Diagnostic, ...]
     merge_sides: tuple[Reader, ...] = ()
     top: str = ""
-    inferred: Environment | None = None
+    inferred: InferredProject | None = None
 
     @property
     def checkout(self) -> Checkout:

@@ -12,13 +12,13 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
+from kagent_render.access.hidden import adds_hidden_text, reveal
 from kagent_render.common.diagnostics.wording import format_size
 from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review import topics
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
 from kagent_render.review.fields import combine, compare_fields
-from kagent_render.review.hidden import adds_hidden_text, reveal
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
 
@@ -73,12 +73,11 @@ class Change:
         path: The sub-agent's path, such as `reviewer/critic`, or the name of the plugin.
         before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
         after: The new value, in the same form.
-        note: Explains why part of the change cannot be shown or verified. That makes a widening risky,
-            except on a dependency.
+        note: Explains why part of the change cannot be shown or verified.
         lock_only: The change appears in the committed locks, but not in the source manifests.
         detail: Extra context from the manifests. It is untrusted text and must be escaped for display.
         is_critical: The change gives access to a destructive tool without approval. It is shown first.
-        is_risky: The change fails `--fail-on risk`. Every risky change also widens.
+        is_risky: The change repeats a finding, which fails `--fail-on risk`.
         ability: For an ability that is gained or lost, its JSON.
     """
 
@@ -105,8 +104,8 @@ class Change:
 
 
 def unconfirmed(topic: Topic, name: str, kind: ChangeKind = ChangeKind.CHANGED, note: str = "") -> Change:
-    """Create a change that fails both gates, because its effect is unknown."""
-    return Change(topic, "", name, kind, Effect.WIDENS, note=note, is_risky=True)
+    """Create a change that widens, because its effect is unknown."""
+    return Change(topic, "", name, kind, Effect.WIDENS, note=note)
 
 
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:

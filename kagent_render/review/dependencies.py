@@ -120,7 +120,7 @@ class Dependencies:
         start: list[Document] = []
         rivals: list[_Copy] = []
         for document in agent.used:
-            start += graph.route(document)
+            start += [*graph.route(document), *graph.list_attached(document)]
             for reference in list_references(document):
                 found = graph.resolve(reference)
                 own = compiled.get((reference.kind, reference.name)) if reference.is_compiled else None
@@ -225,7 +225,7 @@ class Dependencies:
         # `entrypoints.py` reports the first deployer of an existing agent.
         for change in self._compare(before, kept) if before else ():
             if change.widens:
-                yield replace(change, is_risky=True)
+                yield change
 
     def _find_untrusted_origins(self, sources: Iterable[Source]) -> Iterator[Change]:
         """Report a new agent's deployers whose settings, such as the branch, match none in the base."""
@@ -370,8 +370,7 @@ def compare_manifests(before: AgentVersion, after: AgentVersion) -> Iterator[Cha
     for document in after.used:
         earlier = old.get((document.ref.namespace, _title(document)))
         if change := describe_edit(document, earlier, content(document)):
-            # Its abilities are unknown, so nothing shows that a widening change is safe.
-            yield replace(change, topic=topics.OTHER, is_risky=change.widens)
+            yield replace(change, topic=topics.OTHER)
 
 
 def _describe_removal(document: Document) -> Change:
@@ -404,14 +403,13 @@ def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str,
         patches=(Patch("", kind, lines),) if lines else (),
         note="its values changed" if old and has_new_values else "",
         detail=_name_fields(fields),
-        is_risky=any(field.is_risky for field in fields),
     )
 
 
 def _name_fields(fields: Sequence[FieldChange]) -> str:
-    """Name the first few changed fields, such as `image` or `env LOG_LEVEL`, starting with the risky ones."""
+    """Name the first few changed fields, such as `image` or `env LOG_LEVEL`, the widening ones first."""
     names = []
-    for field in sorted(fields, key=lambda field: (not field.is_risky, field.effect is not Effect.WIDENS)):
+    for field in sorted(fields, key=lambda field: field.effect is not Effect.WIDENS):
         # These last steps say less than their parents do.
         path = re.sub(r"\.(name|value|valueFrom\..*|key|limits|requests)$", "", field.path)
         # Keep only the last step. The name of an annotation or a file has dots of its own.

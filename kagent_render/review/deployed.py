@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import posixpath
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from functools import cached_property
 
+from kagent_render.access.findings import Finding
 from kagent_render.common.fs import Listing, Reader, ReadError, SkippedEntry
 from kagent_render.compiler.output.layout import Owner, classify_path
 from kagent_render.manifests.config import config_path, output_path
@@ -21,7 +22,7 @@ from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, unconfirmed
-from kagent_render.review.model import Subject, SubjectType
+from kagent_render.review.model import HEAD, Subject, SubjectType
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.deployers import read_as_kustomizations
 from kagent_render.sources.overlays import Kustomizations, Overlay
@@ -151,6 +152,27 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
         note = "kagent-apply would serve this directory unreviewed; keep this file only on an output branch"
         change = unconfirmed(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
+
+
+def list_output_findings(subjects: Iterable[Subject], projects: Container[str]) -> Iterator[Finding]:
+    """Yield an `unread` finding wherever a project may deploy something other than its manifests.
+
+    `projects` has the directories that have a `kagent-render.yaml` in the head.
+    """
+    for subject in subjects:
+        messages = []
+        for change in subject.changes:
+            # Later reviews skip an excluded file, although it may still be deployed.
+            if change.widens and change.topic in (topics.UNEXPLAINED, topics.COVERAGE):
+                messages.append(f"{change.topic.title}: {change.name}")
+        for caveat in subject.caveats if subject.root in projects else ():
+            # A problem that the base has too is no reason to stop an unrelated edit.
+            is_old = any(other.side != HEAD and other.state is caveat.state for other in subject.caveats)
+            if caveat.side == HEAD and (subject.kind or not is_old):
+                messages.append(caveat.text)
+        agents = () if subject.type is SubjectType.ROOT else (subject.display_name or subject.name,)
+        for message in messages[:1]:
+            yield Finding("unread", message, "", agents, "", config_path(subject.root), 1)
 
 
 def _check_files(

@@ -1,6 +1,7 @@
 """Compare two versions of a repository, the base and the head, and decide whether the gates pass.
 
-The gate passes only what it has read. Every rule is an exception to one default: a difference fails.
+`--fail-on risk` fails on the findings of the package `access`. This package adds what else changed, for the
+reader and for `--fail-on widening`, which passes only what it has read: by default, a difference fails.
 
 1. **Read.** `sources/inventory.py` lists the objects that each version deploys, and the gaps that it could
    not build. `snapshot.py` compiles the agents, and `sides.py` pairs each old agent with its new version.
@@ -12,19 +13,15 @@ The gate passes only what it has read. Every rule is an exception to one default
    a field that no fact describes               unmodeled.py            always widens
    a workload, Secret or other dependency       dependencies.py         fields.py
    an agent that does not compile               dependencies.py         fields.py
-   what an agent's tools and roles let it do    access/profiles.py      access/comparison.py
+   what an agent's tools and roles let it do    access/profiles.py      abilities.py
    which build deploys an agent                 entrypoints.py          always widens
    output that the manifests do not produce     deployed.py             always widens
 
    An edit that leads to none of these, and feeds no gap, passes. So does one in an excluded file.
 
-3. **Decide.** Both gates fail if a gap changed (`unreviewed.py`), or if a stale lock or a compile error could
-   hide a change (`Caveat`). Besides that:
-
-   - `--fail-on widening` (`Review.widens`) fails on a new agent, and on any change that widens. Narrowing one
-     thing never makes up for widening another.
-   - `--fail-on risk` (`Review.is_risky`) fails on the same changes, except those that `access/risk.py` lets
-     pass, such as a new tool that gives no new ability. A new agent is judged by what it has and uses.
+3. **Decide.** `widening` fails on a finding, a new agent, a change that widens, a changed gap
+   (`unreviewed.py`), and a stale lock or compile error that could hide a change (`Caveat`). Narrowing one
+   thing never makes up for widening another.
 
 Agent tests (`behavior.py`) and new warnings (`refusals.py`) are reported, but fail neither gate.
 """
@@ -38,6 +35,7 @@ from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 
+from kagent_render.access.findings import compare_access
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
@@ -56,9 +54,7 @@ from kagent_render.pipeline.roots import (
     open_repository_files,
     open_roots_at,
 )
-from kagent_render.review.access.comparison import AccessComparison
-from kagent_render.review.access.risk import mark_risks
-from kagent_render.review.annotations import list_edited_lines
+from kagent_render.review.abilities import compare_abilities, compare_controller_roles
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.dependencies import Dependencies, compare_manifests, without_dependency_facts
 from kagent_render.review.deployed import (
@@ -66,6 +62,7 @@ from kagent_render.review.deployed import (
     find_changed_overlays,
     find_sourceless_roots,
     find_unexplained_output,
+    list_output_findings,
 )
 from kagent_render.review.entrypoints import find_changed_entrypoints, find_new_place
 from kagent_render.review.model import (
@@ -282,7 +279,7 @@ class _ReviewBuilder:
     def __init__(self, base: Side, head: Side, progress: Progress) -> None:
         self._base, self._head = base, head
         self._dependencies = Dependencies(base, head)
-        self._access = AccessComparison(base, head)
+        self._access = compare_access(base.access, head.access)
         self._skills = cache(lambda side, project: SkillReader(project, side.options, progress))
         self._kustomizations = cache(
             lambda side: side.files.kustomizations(project.root for project in side.projects.values())
@@ -300,7 +297,7 @@ class _ReviewBuilder:
         base, head = self._base, self._head
         for path in sorted({*base.projects, *head.projects}):
             self._add_project(path, base.projects.get(path), head.projects.get(path))
-        if changes := self._access.compare_installation() + self._dependencies.compare_installation():
+        if changes := compare_controller_roles(base, head) + self._dependencies.compare_installation():
             self._subjects.append(
                 Subject(SubjectType.ROOT, INSTALLATION, "", ChangeKind.CHANGED, tuple(changes))
             )
@@ -323,14 +320,14 @@ class _ReviewBuilder:
         return Review(
             base.ref,
             head.ref,
-            mark_risks(self._subjects, [agent.state for agent in self._old]),
+            tuple(self._subjects),
             dict(self._unchanged),
             tuple(self._list_errors()),
             tuple(sorted(self._tests, key=lambda case: (case.status == "passes", case.status != "fails"))),
             self._unreviewed,
             self._invalid,
             len({gap.path for gap in head.view.gaps}),
-            partial(list_edited_lines, base, head),
+            (*self._access.findings, *list_output_findings(self._subjects, head.projects)),
         )
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
@@ -384,7 +381,7 @@ class _ReviewBuilder:
             old = without_dependency_facts(before, after)
         elif after and after.manifests:  # The base has no such agent, or only its lock.
             changes += self._dependencies.compare_agent(None, after)
-        changes += self._access.compare_agent(before, after)
+        changes += compare_abilities(after.profiles if after else (), self._access)
         was_invalid = _is_invalid_and_unconfigured(before)
         if was_invalid:
             # Without a configuration, a broken example cannot be excluded and would fail every review. Its

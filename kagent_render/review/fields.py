@@ -15,12 +15,12 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
+from kagent_render.access.hidden import adds_hidden_text
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.providers import PROVIDERS
-from kagent_render.review.hidden import adds_hidden_text
 from kagent_render.review.textdiff import config_diff
-from kagent_render.review.topics import Effect, image_repository
+from kagent_render.review.topics import Effect
 
 Rule = Callable[[Any, Any], Effect | None]
 """Classifies a field's old and new value, which are None if absent. If it returns None, the parts decide."""
@@ -141,7 +141,6 @@ class FieldChange(NamedTuple):
 
     path: str
     effect: Effect
-    is_risky: bool
     item: str
 
 
@@ -150,7 +149,7 @@ def compare_fields(old: Any, new: Any, path: str = "", item: str = "") -> Iterat
     if old == new:
         return
     if (rule := _find_rule(path)) and (effect := rule(old, new)):
-        yield FieldChange(path, effect, is_risky=effect is Effect.WIDENS, item=item)
+        yield FieldChange(path, effect, item)
         return
     old_parts, new_parts = _split(old), _split(new)
     # An empty mapping can turn a feature on, so adding one is a change of its own.
@@ -158,9 +157,7 @@ def compare_fields(old: Any, new: Any, path: str = "", item: str = "") -> Iterat
         # Charts print `resources: {}` and `securityContext: {}`, which Kubernetes treats as absent.
         is_empty_setting = not old and not new and path.endswith(("resources", "ecurityContext"))
         effect = Effect.NEUTRAL if is_empty_setting else Effect.WIDENS
-        yield FieldChange(
-            path, effect, is_risky=not is_empty_setting and not _is_routine(path, old, new), item=item
-        )
+        yield FieldChange(path, effect, item)
         return
     for key in {**old_parts, **new_parts}:
         step, name = key
@@ -177,7 +174,7 @@ def compare_objects(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[
     old_pod, new_pod = (get_field(value, "spec", "template", "spec") for value in (old, new))
     for field in compare_fields(old, new):
         if _VOLUME_FIELD.fullmatch(field.path) and _is_new_scratch_volume(field.item, old_pod, new_pod):
-            yield field._replace(effect=Effect.NEUTRAL, is_risky=False)
+            yield field._replace(effect=Effect.NEUTRAL)
         else:
             yield field
 
@@ -198,21 +195,6 @@ def _list_mounts(pod: Any, volume: str) -> list[Any]:
     containers = [*get_list(pod, "initContainers"), *get_list(pod, "containers")]
     mounts = [mount for container in containers for mount in get_list(container, "volumeMounts")]
     return [mount for mount in mounts if get_field(mount, "name") == volume]
-
-
-def _is_routine(path: str, old: Any, new: Any) -> bool:
-    """Return whether a widening change passes `--fail-on risk`: a new image tag, or a rotated Secret.
-
-    Both are frequent, and neither trusts a new publisher or gives a Secret to a new reader.
-    """
-    if re.fullmatch(rf"{_CONTAINER}\.image", path):
-        return image_repository(str(old)) == image_repository(str(new))
-    # The same holds for an account's pull secret, which only the kubelet reads.
-    if path == "imagePullSecrets[].name":
-        return True
-    return bool(
-        re.fullmatch(r"data\.\w*IMAGE_TAG|secretValues|spec\.encryptedData\..*", path) and old and new
-    )
 
 
 @cache

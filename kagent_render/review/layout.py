@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from kagent_render.access.findings import Finding
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.model import (
     BASE,
@@ -42,10 +43,9 @@ class Block:
         """Sorts first the blocks that a reviewer must not miss."""
         marks, effects = {line.mark for line in self.lines}, {line.effect for line in self.lines}
         return (
-            not any(line.is_consequence and line.mark == RISK for line in self.lines),
+            RISK not in marks,
             FAILURE not in marks,
             self.title != "Not reviewed",
-            RISK not in marks,
             Effect.WIDENS not in effects,
             Effect.NARROWS not in effects,
         )
@@ -80,7 +80,7 @@ def build_blocks(review: Review) -> list[Block]:
     blocks = [Block(f"{title}, a new agent", card) for title, card in cards.items()]
     if len(cards) > _MAX_CARDS:
         summaries = [_summarize_card(agent, cards[format_title(agent)]) for agent in added]
-        blocks = [Block("New agents", sorted(summaries, key=lambda line: line.mark != RISK))]
+        blocks = [Block("New agents", summaries)]
     blocks += _merge_shared(lines)
     if removed:
         blocks.append(
@@ -91,7 +91,29 @@ def build_blocks(review: Review) -> list[Block]:
         )
     if review.unreviewed:
         blocks.append(Block("Not reviewed", list(_describe_unreviewed(review))))
-    return sorted(blocks, key=lambda block: block.rank)
+    # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
+    findings = list(_describe_findings(review))
+    blocks = sorted((block for block in blocks if block.lines), key=lambda block: block.rank)
+    if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
+        blocks[0] = replace(blocks[0], lines=[*findings.pop().lines, *blocks[0].lines])
+    return findings + blocks
+
+
+def _describe_findings(review: Review) -> Iterator[Block]:
+    """Yield each finding once, under the agents that it affects."""
+    unreviewed = {file.path for file in review.unreviewed}
+    alike: defaultdict[str, list[Finding]] = defaultdict(list)
+    for finding in review.findings:
+        # An unread file is shown with its diff, under "Not reviewed".
+        if finding.agents or finding.rule != "unread" or finding.file not in unreviewed:
+            alike[f"{finding.message} [{finding.rule}]"].append(finding)
+    lines: defaultdict[str, list[Line]] = defaultdict(list)
+    for text, findings in alike.items():
+        title = format_list((agent for finding in findings for agent in finding.agents), _MAX_NAMES)
+        places = format_list(filter(None, (finding.environment for finding in findings)), 2)
+        title = (title or INSTALLATION) + (f" in {places}" if places else "")
+        lines[title].append(Line(RISK, text, Effect.WIDENS, detail=findings[0].detail, is_consequence=True))
+    return (Block(title, found) for title, found in lines.items())
 
 
 def format_title(subject: Subject) -> str:
@@ -121,7 +143,7 @@ def _describe_problems(subject: Subject, review: Review) -> Iterator[Line]:
         needs_render = caveat.side != BASE and caveat.state in (LockState.MISSING, LockState.STALE)
         detail = "run `kagent-render render`" if needs_render else format_list(caveat.messages, 2)
         yield Line(
-            RISK if caveat.widens else WARNING,
+            WARNING,
             text,
             Effect.WIDENS if caveat.widens else Effect.NEUTRAL,
             detail=detail,
@@ -149,7 +171,8 @@ def _describe_unreviewed(review: Review) -> Iterator[Line]:
     for (cause, remedy), patches in by_cause.items():
         names = format_list((patch.path for patch in patches), _MAX_NAMES)
         shown = patches if patches[1:] else [replace(patches[0], path="")]
-        yield Line(RISK, f"{names}: {cause}", Effect.WIDENS, tuple(shown), remedy)
+        is_risky = any(finding.file == patch.path for finding in review.findings for patch in patches)
+        yield Line(RISK if is_risky else WARNING, f"{names}: {cause}", Effect.WIDENS, tuple(shown), remedy)
 
 
 def _name_paths(lines: Sequence[Line]) -> list[Line]:
@@ -162,11 +185,11 @@ def _name_paths(lines: Sequence[Line]) -> list[Line]:
 
 
 def _drop_repeated_diffs(cards: Iterable[list[Line]]) -> None:
-    """Keep each risky diff only in the first card that has it. A chart's ten agents share one tool server."""
+    """Keep each widening diff only in the first card that has it. A chart's ten agents share one tool server."""
     shown: set[Patch] = set()
     for card in cards:
         for index, line in enumerate(card):
-            if line.mark == RISK:
+            if line.effect is Effect.WIDENS:
                 card[index] = replace(
                     line, patches=tuple(patch for patch in line.patches if patch not in shown)
                 )
@@ -180,12 +203,10 @@ def _summarize_card(agent: Subject, card: Sequence[Line]) -> Line:
         if found := change.ability:
             names.append(found["ability"] + (" with approval" if found["approval"] else ""))
     problems = [line.text for line in card if line.mark == FAILURE]
-    if not names:
-        problems += [line.text for line in card if line.mark == RISK][:1]
     text = f"{format_title(agent)}: {', '.join([*dict.fromkeys(names), *problems]) or 'no notable abilities'}"
     details = Patch("", ChangeKind.ADDED, tuple(f" {line.mark} {line.text}" for line in card), "details")
     patches = (details, *(patch for line in card for patch in line.patches))
-    return Line(RISK if agent.is_risky else "+", text, Effect.WIDENS, patches, is_consequence=True)
+    return Line("+", text, Effect.WIDENS, patches, is_consequence=True)
 
 
 def _merge_shared(lines: dict[str, list[Line]]) -> Iterator[Block]:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
+from kagent_render.access.findings import Finding
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
@@ -194,8 +195,8 @@ class Subject:
 
     @property
     def is_risky(self) -> bool:
-        """Whether a change is risky, or a problem such as a stale lock could hide one."""
-        return self.is_uncertain or any(change.is_risky for change in self.changes)
+        """Whether a finding affects it."""
+        return any(change.is_risky for change in self.changes)
 
 
 def compare_subject(
@@ -350,14 +351,6 @@ class CaseChange:
         return f"{self.status} ({self.note})" if self.note else self.status
 
 
-class EditedLine(NamedTuple):
-    """A changed line of a file, with its 1-based number in the head. Its words must not be shown."""
-
-    path: str
-    number: int
-    words: frozenset[str]
-
-
 @dataclass(frozen=True, slots=True)
 class Unreviewed:
     """A file that may affect agents in ways that are unknown. All of its text is untrusted.
@@ -393,10 +386,10 @@ class Review:
         unchanged: How many agents, PlatformAgents and projects have nothing to report.
         errors: Compilation errors, grouped by version and project.
         tests: The test cases that changed. Passing cases come last. Tests never affect `widens`.
-        unreviewed: The changed files that could not be read. They fail both gates.
+        unreviewed: The changed files that could not be read. They fail `--fail-on widening`.
         invalid: How many agents compile in neither version, and have the same manifests in both.
         unread: How many files that may affect agents could not be read, whether or not they changed.
-        list_edits: Returns the edited lines that can affect agents.
+        findings: What the head allows and the base does not. Each fails both gates.
     """
 
     base: SideRef
@@ -408,7 +401,7 @@ class Review:
     unreviewed: tuple[Unreviewed, ...] = ()
     invalid: int = 0
     unread: int = 0
-    list_edits: Callable[[], Sequence[EditedLine]] = field(default=tuple, compare=False, repr=False)
+    findings: tuple[Finding, ...] = ()
 
     @property
     def changes(self) -> list[Change]:
@@ -418,17 +411,19 @@ class Review:
     @property
     def differs(self) -> bool:
         """Whether there is anything to report: a change, or a problem such as a stale lock."""
-        return bool(self.subjects or self.tests or self.unreviewed)
+        return bool(self.subjects or self.tests or self.unreviewed or self.findings)
 
     @property
     def widens(self) -> bool:
         """Whether the review fails `--fail-on widening`: an agent gains access, or might gain it."""
-        return bool(self.unreviewed) or any(subject.effect is Effect.WIDENS for subject in self.subjects)
+        return bool(self.findings or self.unreviewed) or any(
+            subject.effect is Effect.WIDENS for subject in self.subjects
+        )
 
     @property
     def is_risky(self) -> bool:
         """Whether the review fails `--fail-on risk`."""
-        return bool(self.unreviewed) or any(subject.is_risky for subject in self.subjects)
+        return bool(self.findings)
 
     @property
     def head_errors(self) -> list[Diagnostic]:
@@ -456,18 +451,21 @@ def format_verdict(review: Review) -> str:
     counts["unreviewed"] = len(review.unreviewed)
     counts["refused"] = sum(subject.is_refused for subject in review.subjects)
     parts = [forms[counts[key] > 1].format(counts[key]) for key, forms in _HEADLINES.items() if counts[key]]
-    if not review.subjects and not review.unreviewed:
+    if review.findings:
+        causes = {(finding.rule, finding.message) for finding in review.findings}
+        agents = {agent for finding in review.findings for agent in finding.agents}
+        rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
+        affected = f" for {plural(len(agents), 'agent')}" if agents else ""
+        parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
+    elif not review.subjects and not review.unreviewed:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
     return " · ".join(parts)
 
 
 _HEADLINES: Final = {
-    "ability": ("1 agent gains a risky ability", "{} agents gain risky abilities"),
-    "new ability": ("1 new agent has a risky ability", "{} new agents have risky abilities"),
     "refused": ("kagent will refuse 1 agent", "kagent will refuse {} agents"),
     "failing": ("1 test now fails", "{} tests now fail"),
     "unreviewed": ("1 file not reviewed", "{} files not reviewed"),
-    "risky": ("1 agent widens access in a risky way", "{} agents widen access in risky ways"),
     "added": ("1 new agent", "{} new agents"),
     "widens": ("1 agent widens access", "{} agents widen access"),
     "uncertain": (
@@ -493,14 +491,12 @@ def _categorize(subject: Subject) -> str:
     if subject.type is SubjectType.ROOT:
         kind = "project widens" if subject.effect is Effect.WIDENS else "project"
         return "installation" if subject.name == INSTALLATION else kind
-    if any(change.is_risky and change.topic == topics.ABILITY for change in subject.changes):
-        return "new ability" if subject.kind is ChangeKind.ADDED else "ability"
     if subject.is_uncertain and not any(change.widens for change in subject.changes):
         return "uncertain"
     if subject.kind in (ChangeKind.ADDED, ChangeKind.REMOVED):
         return subject.kind.value
     if subject.is_risky:
-        return "risky"
+        return "risky"  # The findings count it.
     return "refused" if subject.is_refused and subject.effect is not Effect.WIDENS else subject.effect.value
 
 
@@ -531,6 +527,7 @@ def review_to_json(review: Review) -> dict[str, Any]:
         "differs": review.differs,
         "widens": review.widens,
         "risky": review.is_risky,
+        "findings": [{**asdict(finding), "agents": list(finding.agents)} for finding in review.findings],
         "base": _side_to_json(review.base),
         "head": _side_to_json(review.head),
         "roots": list(map(_subject_to_json, roots)),

@@ -32,27 +32,28 @@ show:
           namespace: {type: string}
           name: {type: string}
           project: {type: string}
+          environment: {type: string, description: "The environments that this entry is about. Empty if there is only one."}
           labels: {type: object, additionalProperties: {type: string}}
-          valid: {type: boolean, description: "If false, the agent has the ability `unknown`."}
+          valid: {type: boolean, description: Whether it compiles. Its abilities are listed either way.}
           deadEnds:
             <<: &strings {type: array, items: {type: string}}
             description: The Services on the way to its MCP servers whose workloads are not in the repository.
           abilities:
             type: array
-            description: One entry for each combination of `ability`, `approval` and `assumed`.
+            description: One entry for each combination of `ability`, `approval` and `basis`.
             items:
               type: object
-              required: [ability, namespaces, approval, assumed, tools, delegated, summary, via, fixes]
+              required: [ability, namespaces, approval, assumed, basis, tools, delegated, summary, via]
               properties:
                 ability: {enum: [read-secrets, change-cluster, run-code, send-data, write, unknown]}
                 namespaces: {<<: *strings, description: '["*"] for the whole cluster. Empty if it is not about namespaces.'}
                 approval: {type: boolean, description: A person must approve each call.}
                 assumed: {type: boolean, description: "A role or account is not in the repository. `via` says which."}
+                basis: {enum: [direct, indirect, assumed], description: "`indirect` takes an escalation, or a shell that bypasses a tool list."}
                 tools: {<<: *strings, description: "`*` stands for tools whose names are unknown."}
                 delegated: {type: boolean, description: "The agent has it, in some namespace, only through a sub-agent."}
                 summary: {type: string, description: For people. The wording may change.}
                 via: {<<: *strings, description: "Each path that grants it, with files and lines."}
-                fixes: {<<: *strings, description: "For each entry of `via`, how to close it. May be an empty string."}
           harness: {type: string}
           target: {type: string}
           variant: {type: string}
@@ -101,13 +102,26 @@ diff:
   $schema: https://json-schema.org/draft/2020-12/schema
   title: The output of kagent-render diff
   type: object
-  required: [version, verdict, differs, widens, risky, base, head, roots, agents, unreviewed, unchanged, diagnostics]
+  required: [version, verdict, differs, widens, risky, findings, base, head, roots, agents, unreviewed, unchanged, diagnostics]
   properties:
     version: {const: 1}
     verdict: {type: string, description: For people. The wording may change.}
     differs: {type: boolean}
     widens: {type: boolean, description: "`--fail-on widening` fails."}
     risky: &risky {type: boolean, description: "`--fail-on risk` fails."}
+    findings:
+      type: array
+      description: The reasons why `--fail-on risk` fails.
+      items:
+        type: object
+        required: [rule, message, detail, agents, environment, file, line]
+        properties:
+          rule: {enum: [ability, egress, credential, workload, exposure, source, claim, hidden-text, unread]}
+          message: {type: string, description: For people. The wording may change.}
+          agents: *strings
+          environment: {type: string, description: Empty if the repository has only one.}
+          file: {type: string}
+          line: {type: integer}
     base: &side {type: object, required: [name, commit]}
     head: *side
     unchanged: {type: integer, description: The number of agents that are not listed.}

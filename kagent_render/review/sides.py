@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from kagent_render.access.evaluation import Access, evaluate
+from kagent_render.access.profiles import Profile
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import Owner
@@ -18,7 +20,7 @@ from kagent_render.review import topics
 from kagent_render.review.deployed import DeployedFiles
 from kagent_render.review.model import LockState, SideRef, SubjectSnapshot
 from kagent_render.review.snapshot import RootSnapshot
-from kagent_render.sources.environments import CompiledObjects, is_same_object, list_used
+from kagent_render.sources.inferred import CompiledObjects, is_same_object, list_used
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Source
 from kagent_render.sources.references import ANY, is_agent, is_installation
@@ -51,6 +53,14 @@ class Side:
         """The objects that any project compiles, so that their changes are shown with its agents."""
         inferred = (document for project in self.inferred for document in project.documents)
         return CompiledObjects([*self.view.project_documents, *inferred])
+
+    @cached_property
+    def access(self) -> list[Access]:
+        """What is allowed in each environment."""
+        projects = (*self.projects.values(), *self.inferred)
+        return evaluate(
+            self.view, [(found.root, found.preparation) for found in projects if found.preparation]
+        )
 
     @cached_property
     def outermost(self) -> set[str]:
@@ -150,6 +160,15 @@ class AgentVersion:
         for agent in self.manifests:
             sources += environment.agents[agent.ref] if environment else self.side.find_sources(agent)
         return sources
+
+    @cached_property
+    def profiles(self) -> list[Profile]:
+        """What the agent has in each environment that deploys it."""
+        profiles = []
+        for access in self.side.access:
+            if any(source in access.environment.stacks for source in self.sources):
+                profiles += [found for agent in self.manifests for found in access.find_profiles(agent)]
+        return profiles
 
 
 Match = tuple[AgentVersion | None, AgentVersion | None]

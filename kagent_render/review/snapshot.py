@@ -54,7 +54,7 @@ from kagent_render.review.facts import (
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
 from kagent_render.review.v0 import v0_facts
 from kagent_render.sources.built import with_default_namespace
-from kagent_render.sources.references import ObjectGraph
+from kagent_render.sources.graph import ObjectGraph
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Sequence
 from difflib import Match, SequenceMatcher
 from typing import Final
 
+from kagent_render.access.hidden import reveal
 from kagent_render.manifests.credentials import looks_like_credential, must_hide
-from kagent_render.review.hidden import reveal
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000

@@ -12,6 +12,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
+from kagent_render.manifests.objects import image_repository
+
 # Fact values that the rules below compare against.
 DEDICATED: Final = "Dedicated"
 READY: Final = "Ready"
@@ -70,11 +72,6 @@ def _classify_reference(old: str, new: str) -> Effect:
     return Effect.NEUTRAL if image_repository(old) == image_repository(new) else Effect.WIDENS
 
 
-def image_repository(image: str) -> str:
-    """Return an image's name without its tag and digest."""
-    return re.sub(r":[^:/]*$", "", image.partition("@")[0])
-
-
 @dataclass(frozen=True, slots=True)
 class Topic:
     """A category of agent properties, such as tools or hosts, with the rule that classifies their changes.
@@ -95,6 +92,8 @@ class Topic:
 
 # What tools and roles together let an agent do, such as read Secrets. `access` works these out.
 ABILITY: Final = Topic("ability", "ability", GRANT)
+# Any other finding of `--fail-on risk` that affects the agent.
+FINDING: Final = Topic("finding", "finding", GRANT)
 # An RBAC permission of an agent or its server counts even if no tool uses it, because a later tool may.
 PERMISSION: Final = Topic("permission", "permission", GRANT)
 # An agent can do all that its sub-agents can. The value is only a name; their properties are compared too.

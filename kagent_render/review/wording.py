@@ -33,10 +33,9 @@ _CONTEXT_CHARS: Final = 60
 _SIGNS: Final = {ChangeKind.ADDED: "+", ChangeKind.REMOVED: "-", ChangeKind.CHANGED: "~"}
 _SERVER_KIND: Final = re.compile(r"^(RemoteMCPServer|MCPServer|Service|ToolServer) ")
 _MINOR_TOPICS: Final = (topics.HARMLESS, topics.LABEL, topics.CONFIGURATION)
-_CARD_TOPICS: Final = (topics.MODEL, topics.PROMPT, topics.DEFINITION, topics.SOURCE, topics.STATUS)
+_CARD_TOPICS: Final = (topics.MODEL, topics.PROMPT, topics.SOURCE, topics.STATUS)
 """The neutral properties that are worth showing for something new."""
-_CHART_LABEL: Final = "helm.sh/chart"
-"""Repeats the label `app.kubernetes.io/version`, but differs for each agent of kagent's chart."""
+_VERSION_LABELS: Final = ("helm.sh/chart", "app.kubernetes.io/version")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +64,12 @@ def describe_changes(subject: Subject) -> list[Line]:
         by_topic[change.topic].append(change)
     is_new = subject.kind is ChangeKind.ADDED
     changes = [
-        change for change in subject.changes if change.is_risky or not _is_implied(change, is_new, by_topic)
+        change
+        for change in subject.changes
+        if not change.is_risky and not _is_implied(change, is_new, by_topic)
     ]
     # The reader must always see why a gate fails.
-    if not is_new and not any(change.widens for change in changes):
+    if not is_new and not subject.is_risky and not any(change.widens for change in changes):
         changes += (change for change in subject.changes if change.widens)
     groups: defaultdict[object, list[Change]] = defaultdict(list)
     for change in changes:
@@ -80,7 +81,7 @@ def describe_changes(subject: Subject) -> list[Line]:
     order = [Effect.WIDENS, Effect.NARROWS, Effect.NEUTRAL]
     return sorted(
         lines,
-        key=lambda line: (not line.is_consequence, line.mark != RISK, order.index(line.effect), line.path),
+        key=lambda line: (not line.is_consequence, order.index(line.effect), line.path),
     )
 
 
@@ -88,7 +89,7 @@ def _is_implied(change: Change, is_new: bool, by_topic: defaultdict[Topic, list[
     """Return whether another line already says what a change says, or the author did not write it."""
     topic = change.topic
     is_minor = not change.widens and topic not in _CARD_TOPICS
-    if topic == topics.VERSION or (topic == topics.LABEL and change.name == _CHART_LABEL):
+    if topic == topics.VERSION or (topic == topics.LABEL and change.name in _VERSION_LABELS):
         return True
     if is_new and (is_minor or topic == topics.UNDEPLOYED):
         return True
@@ -172,12 +173,9 @@ def _make_line(group: Sequence[Change], text: str) -> Line:
     first, effect = group[0], combine(change.effect for change in group)
     kind = first.kind if all(change.kind is first.kind for change in group) else ChangeKind.CHANGED
     is_sentence = first.topic in (topics.ABILITY, topics.PERMISSION)
-    is_risky = any(change.is_risky for change in group)
     notes = list(dict.fromkeys(change.note for change in group if change.note))
-    if is_risky and not is_sentence and kind is not ChangeKind.CHANGED:
-        text = f"{'adds' if kind is ChangeKind.ADDED else 'removes'} {text}"
     # Adding something usually widens, and removing it narrows. Only the other effects are spelled out.
-    elif not is_risky and effect not in (
+    if effect not in (
         Effect.NEUTRAL,
         {ChangeKind.ADDED: Effect.WIDENS, ChangeKind.REMOVED: Effect.NARROWS}.get(kind),
     ):
@@ -191,7 +189,7 @@ def _make_line(group: Sequence[Change], text: str) -> Line:
             replace(patch, path=patch.path or (change.name if group[1:] else "")) for patch in change.patches
         ]
     return Line(
-        RISK if is_risky else _SIGNS[kind],
+        _SIGNS[kind],
         f"{text} ({'; '.join(notes)})" if notes else text,
         effect,
         tuple(patches),

@@ -23,6 +23,7 @@ from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.checkout import CHART_FILE, Checkout
 from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.helm import FetchChart
 from kagent_render.sources.kinds import (
     Context,
@@ -36,7 +37,7 @@ from kagent_render.sources.kinds import (
     split_words,
 )
 from kagent_render.sources.parsing import may_contain_object
-from kagent_render.sources.references import ObjectGraph, is_agent, is_installation
+from kagent_render.sources.references import is_agent, is_installation
 from kagent_render.sources.releases import Release
 from kagent_render.sources.routes import may_be_same
 from kagent_render.sources.unread import UnreadFinder

@@ -25,6 +25,7 @@ from kagent_render.sources.built import BuildError, may_be_source, split_stream,
 from kagent_render.sources.checkout import CHART_FILE, Checkout, parent_paths, resolve_path
 from kagent_render.sources.deployers import find_deployers
 from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.helm import ChartBuild, FetchChart
 from kagent_render.sources.helm_templates import is_cluster_independent, without_prompt_text
 from kagent_render.sources.kustomize import DroppedEntry
@@ -34,7 +35,7 @@ from kagent_render.sources.parsing import (
     mentions_kagent,
     parse_values,
 )
-from kagent_render.sources.references import ObjectGraph, is_agent
+from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import list_variables

@@ -1,4 +1,4 @@
-"""Follow references between Kubernetes objects of any kind, without knowing their schemas.
+"""Read the references in Kubernetes objects of any kind, without knowing their schemas. See `graph.py`.
 
 A string is a reference if its field's name, or a `kind` beside it, says so. An object without a namespace
 matches every namespace. False matches are possible, but they only make a review stricter.
@@ -7,9 +7,8 @@ matches every namespace. False matches are possible, but they only make a review
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from functools import cache, cached_property
+from collections.abc import Iterator
+from functools import cache
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -22,8 +21,11 @@ from kagent_render.manifests.objects import (
     is_primary,
     walk_fields,
 )
-from kagent_render.manifests.v0 import DEFAULT_MODEL, OLD_GROUP
-from kagent_render.sources.routes import NamespacedName, Route, Routes, may_be_same, pod_template
+from kagent_render.manifests.v0 import DEFAULT_MODEL, OLD_GROUP, format_pattern
+from kagent_render.sources.routes import (
+    NamespacedName,
+    pod_template,
+)
 
 ANY: Final = "*"
 """As the kind or name of a reference, matches every object."""
@@ -54,7 +56,23 @@ _ROUTING_FIELDS: Final = frozenset(("parentRefs", "backendRefs", "targetRefs", "
 """`Routes` follows these, and only for the requests that an agent can send."""
 _POD_FIELDS: Final = frozenset(("deployment", "env", "envFrom", "volumes"))
 _PROMPT_FIELDS: Final = frozenset(("systemMessageFrom", "systemPromptFrom", "dataSources"))
-_SERVER_KINDS: Final = ("RemoteMCPServer", "MCPServer", "ToolServer")
+_INERT_KINDS: Final = re.compile(
+    # These only observe, scale, schedule or certify what they name.
+    r".*(Monitor|Scrape|Probe|Autoscaler)|PrometheusRule|Grafana.*|Scaled(Object|Job)|PodDisruptionBudget"
+    r"|Certificate|DestinationRule|ReferenceGrant|Endpoints|EndpointSlice|Event|Lease"
+    r"|CustomResourceDefinition|.*WebhookConfiguration|.*SecretStore"
+    # The meaning of these is known, so they have edges of their own.
+    r"|Service|ServiceAccount|(Cluster)?Role(Binding)?|.*NetworkPolicy"
+    r"|HelmRelease|Kustomization|Application(Set)?"
+)
+_ACCOUNT_IDENTITY: Final = re.compile(
+    r"(?:system:serviceaccount:|svc\.id\.goog\[|/subject/ns/)([\w-]+)(?::|/sa/|/)([\w.-]+)"
+)
+"""How cloud providers spell a ServiceAccount."""
+_DESTINATION_FIELD: Final = re.compile(
+    r"(services?|backends?|backendrefs?|upstreams?|target|\bto|subjects)(\.?name)?$"
+    r"|(destination|static|fqdn|upstream|backend)\.(hosts?|hostname|url)(\.host)?$"
+)
 _SECRET_PRODUCER: Final = re.compile("Secret(?!Store)|^Certificate$|^OnePasswordItem$")
 _SERVICE_URL: Final = re.compile(r"(?:\w+://)?([\w-]+)(?:\.([\w-]+)(?:\.svc[\w.-]*)?)?(?::\d+)?(?:[/?]|$)")
 _AGENT_KINDS: Final = (
@@ -97,7 +115,9 @@ def is_installation(document: Document) -> bool:
     if ref.kind not in ("Deployment", "StatefulSet", "ConfigMap", "Service"):
         return False
     is_from_chart = get_field(document.value, "metadata", "labels", "app.kubernetes.io/name") == "kagent"
-    pattern = r".*-(controller|server)" if is_from_chart else r"(.*-)?kagent-(controller|server|config)"
+    # The UI forwards the controller's whole API, so its Service is a way in too.
+    parts = "controller|server|ui" if ref.kind == "Service" else "controller|server"
+    pattern = rf".*-({parts})" if is_from_chart else rf"(.*-)?kagent-({parts}|config)"
     return bool(re.fullmatch(pattern, ref.name or ""))
 
 
@@ -152,6 +172,9 @@ def _list_implied(document: Document) -> Iterator[Reference]:
             yield Reference("ModelConfig", ref.namespace, DEFAULT_MODEL, is_compiled=True)
     elif ref.kind in _ATTACHED_KINDS and is_agent(document):
         yield Reference(_ATTACHED_KINDS[ref.kind], ref.namespace, ANY, is_compiled=True)
+        # Like kagent, the kube-agents operator names the account after the agent.
+        if ref.kind == "PlatformAgent":
+            yield Reference("ServiceAccount", ref.namespace, ref.name or "")
     elif pod := pod_template(document):
         yield Reference(
             "ServiceAccount", ref.namespace, str(get_field(pod, "spec", "serviceAccountName") or "default")
@@ -166,10 +189,8 @@ def _list_implied(document: Document) -> Iterator[Reference]:
             yield Reference("ClusterRole label", None, f"{RBAC_GROUP}/aggregate-to-{role}")
     # Repointing a model's Service sends the key and every conversation elsewhere.
     for field, text in walk_fields(spec, ("spec",)) if ref.kind == "ModelConfig" else ():
-        if str(field[-1]).lower().endswith(("url", "host", "endpoint")) and (
-            host := _SERVICE_URL.match(text)
-        ):
-            yield Reference("Service", host[2] or ref.namespace, host[1])
+        if str(field[-1]).lower().endswith(("url", "host", "endpoint")):
+            yield from read_service_url(text, ref.namespace)
 
 
 def _selector_references(kind: str, selector: object) -> Iterator[Reference]:
@@ -178,7 +199,7 @@ def _selector_references(kind: str, selector: object) -> Iterator[Reference]:
         yield Reference(f"{kind} label", None, str(key))
 
 
-def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
+def list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
     """Yield the kind, namespace and name of each reference that should find an object."""
     ref, value = document.ref, document.value
     namespace = None if ref.kind.startswith("Cluster") else ref.namespace
@@ -189,8 +210,8 @@ def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
     elif ref.kind == "MCPServer" and ref.group == OLD_GROUP:  # kmcp creates a Service with the server's name.
         yield "Service", namespace, ref.name
     elif ref.kind.endswith("RoleBinding"):
-        for subject in get_list(value, "subjects"):
-            yield _identify_subject(subject)
+        for scope, name in list_subjects(document):
+            yield "all accounts" if name == ANY else "ServiceAccount", scope, name
     elif _SECRET_PRODUCER.search(ref.kind):
         # Operators name the Secret after their own object, or in a field such as `target.name`.
         yield "Secret", namespace, ref.name
@@ -199,93 +220,50 @@ def _list_provided(document: Document) -> Iterator[tuple[str, object, object]]:
                 yield "Secret", namespace, text
 
 
-def _identify_subject(subject: object) -> tuple[str, object, object]:
-    """Return the kind, namespace and name of a binding's subject. A User or Group can stand for accounts."""
-    name = str(get_field(subject, "name"))
-    match name.split(":"):
-        case ["system", "serviceaccount", namespace, account]:
-            return "ServiceAccount", namespace, account
-        case ["system", "serviceaccounts" | "authenticated", *namespaces]:
-            return "all accounts", next(iter(namespaces), None), ANY
-    return str(get_field(subject, "kind")), get_field(subject, "namespace"), name
+def list_subjects(binding: Document) -> Iterator[NamespacedName]:
+    """Yield the accounts that a binding applies to. An empty namespace and the name `*` match all."""
+    for subject in get_list(binding.value, "subjects"):
+        text = str(get_field(subject, "name"))
+        match get_field(subject, "kind"), text.split(":"):
+            # A Flux variable could name any account.
+            case "ServiceAccount", _ if "${" in text:
+                yield str(subject.get("namespace") or binding.ref.namespace or ""), ANY
+            case "ServiceAccount", [name]:
+                yield str(subject.get("namespace") or binding.ref.namespace or ""), name
+            case "User", ["system", "serviceaccount", namespace, name]:
+                yield namespace, ANY if "${" in name else name
+            case "Group", ["system", "serviceaccounts", namespace]:
+                yield namespace, ANY
+            case "Group", ["system", "serviceaccounts" | "authenticated"]:
+                yield "", ANY
 
 
-class ObjectGraph:
-    """The references among some objects.
+def list_mentions(document: Document) -> Iterator[Reference]:
+    """Yield the accounts, Services and backends that an object may give a role to, or send requests to.
 
-    Attributes:
-        missing: Collects the references that `follow` met and that match no object.
-        dead_ends: Collects the Services at which the route to an MCP server ended without a workload.
+    Any operator can define a kind that does either, so every kind counts unless it is known not to.
     """
+    ref = document.ref
+    if _INERT_KINDS.fullmatch(ref.kind) or is_input(document) or pod_template(document):
+        return
+    fields = list(walk_fields({**document.value, "metadata": None, "status": None}))
+    namespaces = {ref.namespace, *(text for at, text in fields if "namespace" in format_pattern(at).lower())}
+    for at, text in fields:
+        siblings, place = as_mapping(get_field(document.value, *at[:-1])), format_pattern(at).lower()
+        kind = str(siblings.get("kind") or "") if at[-1] == "name" else ""
+        namespace = str(siblings.get("namespace") or "")
+        for match in _ACCOUNT_IDENTITY.finditer(text):
+            yield Reference("ServiceAccount", match[1], match[2])
+        if kind == "ServiceAccount" or re.search(r"service_?account(s|ref)?[._]?(names?)?$", place):
+            for candidate in [namespace] if namespace else namespaces:
+                yield Reference("ServiceAccount", None if candidate == ANY else candidate, text)
+        elif "backendref" in place and kind not in ("", "Service"):
+            yield Reference(kind, namespace or ref.namespace, text)
+        elif kind == "Service" or ".svc" in text or _DESTINATION_FIELD.search(place):
+            yield from read_service_url(text, namespace or ref.namespace)
 
-    def __init__(self, objects: Iterable[Document]) -> None:
-        self.objects = list(objects)
-        self.missing: set[Reference] = set()
-        self.dead_ends: set[NamespacedName] = set()
-        self._index: defaultdict[tuple[str, str], list[tuple[object, Document]]] = defaultdict(list)
-        self._resolved: dict[Reference, list[Document]] = {}
-        for document in self.objects:
-            for kind, namespace, name in _list_provided(document):
-                self._index[kind, str(name)].append((namespace, document))
 
-    def find(self, kind: str, namespace: str | None, name: str) -> list[Document]:
-        """Return every copy of an object, and the objects that create it or grant roles to it."""
-        return [
-            document for scope, document in self._index.get((kind, name), ()) if may_be_same(scope, namespace)
-        ]
-
-    def list_names(self, kind: str) -> list[str]:
-        """Return the names under which `find` has objects of a kind, in any namespace."""
-        return [name for indexed_kind, name in self._index if indexed_kind == kind and name != ANY]
-
-    def resolve(self, reference: Reference) -> list[Document]:
-        """Return the objects that a reference may point to. Callers must not modify the result."""
-        if reference not in self._resolved:
-            found = self.find(reference.kind, reference.namespace, reference.name)
-            if not found:
-                self.missing.add(reference)
-            if reference.kind == "ServiceAccount":
-                found += self.find("all accounts", reference.namespace, ANY)
-            elif reference.kind == "Service" and reference.is_compiled:
-                # kagent 0.x takes it as an MCP server.
-                found += self._visit(self._routes.trace(reference.name, reference.namespace or ""))
-            elif reference.name == "kagent-tool-server" and not found:
-                # kagent's chart was not built, but Git may still grant roles to its tool server.
-                found = self.resolve(Reference("ServiceAccount", reference.namespace, "kagent-tools"))
-            self._resolved[reference] = found
-        return self._resolved[reference]
-
-    def route(self, document: Document) -> list[Document]:
-        """Return the objects between an MCP server's manifest and its workloads. Other objects have none."""
-        if document.ref.kind not in _SERVER_KINDS or not is_primary(document):
-            return []
-        return self._visit(self._routes.trace_server(document))[1:]
-
-    def follow(self, start: Iterable[Document]) -> list[Document]:
-        """Return `start` and every object that it depends on, directly or indirectly."""
-        found = dict.fromkeys(start)
-        pending, seen = list(found), set[Reference]()
-        while pending:
-            document = pending.pop()
-            targets = self.route(document)
-            for reference in list_references(document):
-                if reference not in seen:
-                    seen.add(reference)
-                    targets += self.resolve(reference)
-            for target in targets:
-                if target not in found:
-                    found[target] = None
-                    pending.append(target)
-        return list(found)
-
-    def _visit(self, route: Route) -> list[Document]:
-        self.dead_ends.update(route.dead_ends)
-        objects = list(route.objects)
-        # Charts usually give a Service and its Pods' account the same name.
-        for namespace, name in route.dead_ends:
-            objects += self.resolve(Reference("ServiceAccount", namespace, name))
-        return objects
-
-    @cached_property
-    def _routes(self) -> Routes:
-        return Routes(self.objects)
+def read_service_url(url: str, namespace: str | None) -> Iterator[Reference]:
+    """Yield the Service that a name, host or URL may stand for, when it is used in `namespace`."""
+    if host := _SERVICE_URL.match(url):
+        yield Reference("Service", host[2] or namespace, host[1])

@@ -15,7 +15,8 @@ from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
-from kagent_render.manifests.objects import get_field, get_list, walk_fields
+from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
+from kagent_render.manifests.v0 import list_data_references
 
 NamespacedName = tuple[str, str]
 """A namespace and a name."""
@@ -27,6 +28,13 @@ _TOOLHIVE_SERVICES: Final = {
     "VirtualMCPServer": "vmcp-{}",
 }
 _URL: Final = re.compile(r"(?:(\w+)://)?(?:[^/?#]*@)?((?:\$\{[^}]*\}|[^:/?#])*)[^/?#]*([^?#]*)")
+_ADDRESS: Final = re.compile(
+    r"""(?i)\b[a-z][a-z0-9+]{1,15}://[^\s"',;<>\])]+"""
+    r"""|(?<![\w./:@-])[a-z][\w.-]{1,200}(?:\.svc[\w.]*(?::\d+)?|:\d{2,5}(?![\w.:-]))"""
+)
+PROXY: Final = re.compile(r"proxy|gateway|nginx|envoy|caddy|traefik|cloudflared|tunnel")
+"""Matches the names and images of the programs that forward requests."""
+_UPSTREAM: Final = re.compile(r"(?i)mcp|tool|/sse|upstream|backend|target")
 
 
 @dataclass(slots=True)
@@ -81,8 +89,37 @@ def pod_template(document: Document) -> Mapping[str, Any]:
     labels = {"app.kubernetes.io/name": ref.name, "app.kubernetes.io/instance": ref.name}
     return {
         "metadata": {"labels": {**labels, **as_mapping(pod.get("labels"))}},
-        "spec": {**pod, "serviceAccountName": account, "containers": [container]},
+        "spec": {
+            **pod,
+            "serviceAccountName": account,
+            "containers": [container, *get_list(pod, "containers")],
+        },
     }
+
+
+def list_addresses(document: Document) -> list[str]:
+    """Return the URLs and `HOST:PORT` pairs in a ConfigMap, or in a workload's arguments and variables."""
+    return [address for text in _list_settings(document) for address in find_addresses(text)]
+
+
+def find_addresses(text: str) -> list[str]:
+    """Return the URLs, Service names and `HOST:PORT` pairs in a text, apart from its comments."""
+    return _ADDRESS.findall(re.sub(r"(?m)(^|\s)#.*", "", text))
+
+
+def _list_settings(document: Document) -> Iterator[str]:
+    yield from walk_strings(document.value.get("data"))
+    for container in get_list(pod_template(document), "spec", "containers"):
+        yield " ".join(map(str, get_list(container, "command") + get_list(container, "args")))
+        for variable in get_list(container, "env"):
+            yield f"{get_field(variable, 'name')}={get_field(variable, 'value')}"
+
+
+def is_proxy(workload: Document) -> bool:
+    """Return whether a workload's name or image says that it forwards requests."""
+    containers = get_list(pod_template(workload), "spec", "containers")
+    images = [str(get_field(container, "image")).rpartition("/")[2] for container in containers]
+    return bool(images and PROXY.search(f"{workload.ref.name} {images}"))
 
 
 def matches_selector(selector: object, value: object) -> bool:
@@ -132,6 +169,34 @@ class Routes:
         documents = self._index.get(tuple(map(str, key)), ())
         return [document for document in documents if may_be_same(document.ref.namespace, namespace)]
 
+    def list_configuration(self, workload: Document) -> list[Document]:
+        """Return a workload and the ConfigMaps that it reads."""
+        documents = [workload]
+        for reference in list_data_references(workload):
+            if reference.kind == "ConfigMap":
+                documents += self.find(workload.ref.namespace or "", "ConfigMap", reference.name)
+        return documents
+
+    def list_gateways(self, route: Document) -> Iterator[Document]:
+        """Yield the Gateways that a route attaches to."""
+        for parent in get_list(route.value, "spec", "parentRefs"):
+            namespace = get_field(parent, "namespace") or route.ref.namespace
+            yield from self.find(namespace or "", "Gateway", get_field(parent, "name"))
+
+    def list_policies(self, document: Document, namespace: str) -> list[Document]:
+        """Return the gateway and mesh policies that act on the requests that pass through an object."""
+        kind = document.ref.kind
+        policies = self.find(namespace, "policy for", kind, document.ref.name)
+        for policy in self.find(namespace, "policy for", kind, ""):
+            selectors = get_list(policy.value, "spec", "targetSelectors")
+            if any(matches_selector(selector, document.value) for selector in selectors):
+                policies.append(policy)
+        # Istio's policies select Pods. One without a target applies to its whole namespace.
+        for policy in self.find(namespace, "mesh policy") if pod_template(document) else ():
+            if matches_selector(get_field(policy.value, "spec", "selector"), pod_template(document)):
+                policies.append(policy)
+        return policies
+
 
 def may_be_same(first: object, second: object) -> bool:
     """Return whether two namespaces may be equal once deployed. Either may be missing or a Flux variable."""
@@ -155,6 +220,10 @@ def _list_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
         yield "pod label", *map(str, label)
     for parent in get_list(spec, "parentRefs"):
         yield "child of", str(get_field(parent, "kind") or "Gateway"), str(get_field(parent, "name"))
+    if ref.group == "security.istio.io" and not {"targetRef", "targetRefs"} & as_mapping(spec).keys():
+        yield ("mesh policy",)
+    if ref.kind.endswith("NetworkPolicy"):
+        yield ("network policy",)
     # Autoscalers have a `targetRef` too, but do not act on requests.
     if ref.kind.endswith(("Policy", "Authentication")):
         for target in (
@@ -169,6 +238,7 @@ class _Tracer:
     """Builds one route. Each method in `_HOPS` yields the objects that a request goes to next."""
 
     def __init__(self, routes: Routes) -> None:
+        self._routes = routes
         self._find = routes.find
         self._route = Route()
 
@@ -182,6 +252,7 @@ class _Tracer:
                 spec = as_mapping(pod.get("spec"))
                 account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
                 route.accounts_by_workload.append((document, (request.namespace, str(account))))
+                hops += [hop for hop in self._list_upstreams(document, request.namespace) if hop not in hops]
                 continue
             ends = len(route.dead_ends) + len(route.external_hosts)
             following = list(_HOPS.get(document.ref.kind, _Tracer.from_addresses)(self, document, request))
@@ -196,12 +267,21 @@ class _Tracer:
         )
 
     def _record(self, document: Document, namespace: str) -> None:
-        kind = document.ref.kind
-        self._route.objects += [document, *self._find(namespace, "policy for", kind, document.ref.name)]
-        for policy in self._find(namespace, "policy for", kind, ""):
-            selectors = get_list(policy.value, "spec", "targetSelectors")
-            if any(matches_selector(selector, document.value) for selector in selectors):
-                self._route.objects.append(policy)
+        self._route.objects += [document, *self._routes.list_policies(document, namespace)]
+
+    def _list_upstreams(self, workload: Document, namespace: str) -> _Hops:
+        """Continue from a workload that may be a proxy to the Services that its configuration names."""
+        for document in self._routes.list_configuration(workload):
+            for setting in _list_settings(document):
+                # A server also names its database, which no agent can send requests to.
+                if not is_proxy(workload) and not _UPSTREAM.search(setting):
+                    continue
+                for address in find_addresses(setting):
+                    # Most addresses are not MCP servers, so one that leads nowhere is no dead end.
+                    hops = _Tracer(self._routes).resolve_url(address, namespace)
+                    if "kagent-tools" in address:
+                        hops = self.resolve_url(address, namespace)
+                    yield from (hop for hop in hops if hop[0].ref.kind in ("Service", "MCPServer"))
 
     def resolve_url(self, url: str, namespace: str) -> _Hops:
         parts = _URL.match(url.strip())
@@ -228,16 +308,11 @@ class _Tracer:
         spec = route.value.get("spec")
         hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
         # An HTTPRoute without hostnames has those of its Gateway.
-        for gateway in () if any(hosts) else self._list_gateways(route):
+        for gateway in () if any(hosts) else self._routes.list_gateways(route):
             hosts += (
                 get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
             )
         return any(fnmatchcase(host, str(pattern).lower()) for pattern in hosts if pattern)
-
-    def _list_gateways(self, route: Document) -> Iterator[Document]:
-        for parent in get_list(route.value, "spec", "parentRefs"):
-            namespace = get_field(parent, "namespace") or route.ref.namespace
-            yield from self._find(namespace or "", "Gateway", get_field(parent, "name"))
 
     def _resolve_reference(self, reference: object, request: _Request) -> _Hops:
         kind, name = get_field(reference, "kind") or "Service", str(get_field(reference, "name"))
@@ -266,7 +341,7 @@ class _Tracer:
     def from_gateway(self, gateway: Document, request: _Request) -> _Hops:
         attached = []
         for route in self._find("", "child of", "Gateway", gateway.ref.name):
-            if gateway in self._list_gateways(route) and _list_backends(route, request):
+            if gateway in self._routes.list_gateways(route) and _list_backends(route, request):
                 attached.append(route)
         matching = []
         for route in attached:
@@ -277,7 +352,7 @@ class _Tracer:
         return ((route, request) for route in matching or attached)
 
     def from_route(self, route: Document, request: _Request) -> _Hops:
-        for gateway in self._list_gateways(route):
+        for gateway in self._routes.list_gateways(route):
             self._record(gateway, gateway.ref.namespace or "")
         for backend in _list_backends(route, request):
             # Filters and policies can rewrite the host and the path.

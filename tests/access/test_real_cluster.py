@@ -15,8 +15,8 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.review.access.catalog import configure, load_catalog
-from kagent_render.review.access.rbac import Permission, Rbac
+from kagent_render.access.catalog import configure, load_catalog
+from kagent_render.access.rbac import Permission, Rbac
 from tests.access.objects import (
     ADMIN,
     KUBERNETES_IMAGE,
@@ -180,7 +180,7 @@ def policies(draw: st.DrawFn) -> list[Json]:
 @settings(max_examples=30, deadline=None, phases=[Phase.generate])
 @given(objects=policies())
 def test_rbac_agrees_with_subject_access_reviews(cluster: ControlPlane, objects: list[Json]) -> None:
-    grants = Rbac(parse(objects)).list_grants(("ops", "tools"))
+    grants = Rbac(parse(objects)).list_roles(("ops", "tools"))
     with applied(cluster, objects):
         settle(cluster)
         for namespace, verb, target, name in product(
@@ -198,7 +198,7 @@ def test_built_in_roles(cluster: ControlPlane, name: str) -> None:
     def permissions(*objects: Json) -> set[Permission]:
         return {
             permission
-            for held in Rbac(parse(list(objects))).list_grants(("ops", "tools"))
+            for held in Rbac(parse(list(objects))).list_roles(("ops", "tools"))
             for permission in held.permissions
         }
 

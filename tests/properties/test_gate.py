@@ -91,7 +91,7 @@ def test_property_fails_without_the_output_rule(
     monkeypatch.setattr("kagent_render.review.diff.find_unexplained_output", lambda *_: {})
     # The inventory would also notice the links, and the manifests that lost their project.
     monkeypatch.setattr("kagent_render.review.diff.find_unreviewed", lambda *_: [])
-    monkeypatch.setattr("kagent_render.pipeline.inventory.infer_environments", lambda *_: [])
+    monkeypatch.setattr("kagent_render.pipeline.inventory.infer_projects", lambda *_: [])
     assert smuggled_grants(workspaces["ateapi/v1"], BYPASSES[bypass])
 
 

@@ -18,15 +18,16 @@ from kagent_render.manifests.config import CONTROLLER_TARGET, RenderConfig, Subs
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import is_input
 from kagent_render.sources.built import with_default_namespace
+from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE, Inventory
 from kagent_render.sources.kinds import Source
-from kagent_render.sources.references import ObjectGraph, is_agent, list_references
+from kagent_render.sources.references import is_agent, list_references
 
 _PLACEHOLDER_IMAGE: Final = f"registry.example.com/agent-runtime@sha256:{'0' * 64}"
 
 
 @dataclass
-class Environment:
+class InferredProject:
     """Agents that can be compiled together.
 
     Attributes:
@@ -102,12 +103,12 @@ def list_used(
     return pending
 
 
-def infer_environments(
+def infer_projects(
     inventory: Inventory,
     compiled: CompiledObjects,
     is_selected: Callable[[Source], bool],
     namespace: Callable[[Source], str | None],
-) -> list[Environment]:
+) -> list[InferredProject]:
     """Group the agents that the projects do not compile exactly as they are deployed.
 
     Args:
@@ -116,7 +117,7 @@ def infer_environments(
         is_selected: Whether to report the agents of a source.
         namespace: Returns the namespace that the user has set for a source's objects that have none.
     """
-    environments: list[Environment] = []
+    projects: list[InferredProject] = []
     for source, used in _list_uncovered(inventory, compiled):
         if not is_selected(source):
             continue
@@ -125,21 +126,19 @@ def infer_environments(
         documents = [with_default_namespace(document, default) for document in used]
         config = _infer_config(documents[0])
         fitting = (
-            known
-            for known in environments
-            if known.config.target == config.target and known.accepts(documents)
+            known for known in projects if known.config.target == config.target and known.accepts(documents)
         )
-        environment = next(fitting, None)
-        if environment is None:
-            is_taken = any(known.name == source.label for known in environments)
-            environment = Environment(
-                f"{source.chain[0].label} #{len(environments) + 1}" if is_taken else source.label, config
+        project = next(fitting, None)
+        if project is None:
+            is_taken = any(known.name == source.label for known in projects)
+            project = InferredProject(
+                f"{source.chain[0].label} #{len(projects) + 1}" if is_taken else source.label, config
             )
-            environments.append(environment)
+            projects.append(project)
         for document in documents:
-            environment.documents.setdefault(_key(document), document)
-        environment.agents[documents[0].ref].append(source)
-    return environments
+            project.documents.setdefault(_key(document), document)
+        project.agents[documents[0].ref].append(source)
+    return projects
 
 
 def _list_uncovered(

@@ -74,7 +74,9 @@ def _list_rows(agents: Sequence[_Json]) -> list[list[str]]:
     counts = Counter(agent["id"] for agent in agents)
     rows = []
     for agent in agents:
-        name = agent["id"] + (f" in {agent['project']}" if counts[agent["id"]] > 1 else "")
+        name = agent["id"] + (
+            f" in {agent['environment'] or agent['project']}" if counts[agent["id"]] > 1 else ""
+        )
         rows.append([printable(name), *(_format_cell(agent, ability) for ability in Ability)])
     return rows
 
@@ -128,9 +130,8 @@ def format_markdown(agents: Sequence[_Json], unreviewed: Sequence[_Json]) -> Ite
         for entry in agent["abilities"]:
             summary = code_span(f"can {entry['summary']}")
             yield f"- {summary}" if entry["approval"] else f"- **{summary}**"
-            for path, fix in zip(entry["via"], entry["fixes"], strict=True):
+            for path in entry["via"]:
                 yield f"  - Path: {code_span(path)}"
-                yield from [f"  - Fix: {code_span(fix.replace('`', ''))}"] if fix else ()
 
 
 def format_html(agents: Sequence[_Json], unreviewed: Sequence[_Json]) -> str:

@@ -11,10 +11,10 @@ from functools import cache
 from importlib import resources
 from typing import Any, Final
 
+from kagent_render.access.rbac import Permissions, parse_permissions
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.toolpins import Ability
-from kagent_render.review.access.rbac import Permissions, parse_permissions
 
 KAGENT_TOOLS: Final = "kagent-tools"
 _TRUE: Final = ("true", "t", "1")
@@ -88,26 +88,21 @@ def list_sensitive_tools() -> set[str]:
     return {name for program in programs for name, effect in program.tools.items() if effect != ToolEffect()}
 
 
-def recognize(pod: object, find_config_maps: FindConfigMaps) -> list[Program]:
-    """Return the known programs that the containers of a Pod spec run."""
-    programs = []
-    for container in get_list(pod, "containers"):
-        words = " ".join(map(str, get_list(container, "command") + get_list(container, "args"))).split()
-        # kmcp servers often start a package with npx or uvx, in a generic image.
-        package = (
-            [word for word in words[1:] if not word.startswith("-")]
-            if words[:1] in (["npx"], ["uvx"])
-            else []
-        )
-        source = package[0] if package else str(get_field(container, "image"))
-        for name, entry in load_catalog().items():
-            # Any registry matches, since many clusters use a mirror. Changing it is a risky edit of its own.
-            if match := re.fullmatch(rf"(?:.*/)?(?:{entry['image']})(?:[:@=]+v?([\d.]*)[^/]*)?", source):
-                program = configure(name, _read_options(pod, container, words, find_config_maps))
-                # A tag without a version, such as `latest`, is taken to be one that the catalog covers.
-                is_newer = _parse_version(match[1] or "") > max(map(_parse_version, entry["versions"]))
-                programs.append(replace(program, may_have_more=program.may_have_more or is_newer))
-    return programs
+def recognize(pod: object, container: object, find_config_maps: FindConfigMaps) -> Program | None:
+    """Return the known program that a container of a Pod spec runs, if any."""
+    words = " ".join(map(str, get_list(container, "command") + get_list(container, "args"))).split()
+    source = str(get_field(container, "image"))
+    # kmcp servers often start a package with npx or uvx, in a generic image.
+    if words[:1] in (["npx"], ["uvx"]):
+        source = next((word for word in words[1:] if not word.startswith("-")), source)
+    for name, entry in load_catalog().items():
+        # Any registry matches, since many clusters use a mirror. Changing it is a risky edit of its own.
+        if match := re.fullmatch(rf"(?:.*/)?(?:{entry['image']})(?:[:@=]+v?([\d.]*)[^/]*)?", source):
+            program = configure(name, _read_options(pod, container, words, find_config_maps))
+            # A tag without a version, such as `latest`, is taken to be one that the catalog covers.
+            is_newer = _parse_version(match[1] or "") > max(map(_parse_version, entry["versions"]))
+            return replace(program, may_have_more=program.may_have_more or is_newer)
+    return None
 
 
 def _parse_version(version: str) -> list[int]:

@@ -54,11 +54,13 @@ def reveal(text: str) -> str:
 
 def adds_hidden_text(before: str, after: str) -> bool:
     """Return whether `after` has hidden characters that `before` lacks, or has them in another order."""
-    old, new = (
-        [run for run in _RUN.findall(text) if run] if _ANY.search(text) else [] for text in (before, after)
-    )
-    remaining = iter(old)
-    return not all(run in remaining for run in new)
+    remaining = iter(list_hidden_runs(before))
+    return not all(run in remaining for run in list_hidden_runs(after))
+
+
+def list_hidden_runs(text: str) -> list[str]:
+    """Return each run of hidden characters in a text."""
+    return [run for run in _RUN.findall(text) if run] if _ANY.search(text) else []
 
 
 def _decode(run: str) -> str:

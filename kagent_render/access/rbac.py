@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, TypeVar
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.sources.references import list_subjects
 from kagent_render.sources.routes import NamespacedName, matches_selector
 
 _T = TypeVar("_T")
@@ -25,7 +26,7 @@ ANY: Final = "*"
 URL_GROUP: Final = "(URL)"
 """Stands for the API group in a permission for one of `nonResourceURLs`."""
 
-_KINDS: Final = ("ServiceAccount", "Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
+_KINDS: Final = ("Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
 _MAX_PERMISSIONS_PER_RULE: Final = 100_000
 
 
@@ -84,14 +85,13 @@ def parse_permissions(*rules: str) -> Permissions:
     return frozenset(permissions)
 
 
-class Grant(NamedTuple):
+class BoundRole(NamedTuple):
     """The permissions that one binding gives through one role.
 
     Attributes:
         namespace: Where they apply. `*` is the whole cluster.
         role: The role that has the rules. It may be aggregated into the one that `binding` names.
         assumption: Why the permissions are assumed. Empty if they were read from the role.
-        has_copies: Whether the binding or role is defined several times, as it is for several environments.
     """
 
     namespace: str
@@ -99,7 +99,6 @@ class Grant(NamedTuple):
     binding: Document | None = None
     role: Document | None = None
     assumption: str = ""
-    has_copies: bool = False
 
 
 class Rbac:
@@ -124,39 +123,32 @@ class Rbac:
             for namespace, name in list_subjects(document):
                 self._bindings[_namespace_key(namespace)].setdefault(name, []).append(document)
 
-    def mentions(self, account: NamespacedName) -> bool:
-        """Return whether a ServiceAccount is defined, or is named by a binding."""
-        namespace, name = account
-        is_bound = any(name in by_name for by_name in _select(self._bindings, namespace))
-        return is_bound or bool(self._find("ServiceAccount", name, namespace))
-
-    def list_grants(self, account: NamespacedName) -> list[Grant]:
+    def list_roles(self, account: NamespacedName) -> list[BoundRole]:
         """Return what a ServiceAccount may do. The name `*` stands for all accounts of the namespace."""
         namespace, name = account
-        grants: list[Grant] = []
+        roles: list[BoundRole] = []
         for by_name in _select(self._bindings, namespace):
             for subject in by_name if name == ANY else (name, ANY):
                 for binding in by_name.get(subject, ()):
-                    grants += self.resolve(binding, namespace)
-        return grants
+                    roles += self.resolve(binding, namespace)
+        return roles
 
     def _find(self, kind: str, name: str, namespace: str | None) -> list[Document]:
         groups = _select(self._objects[kind, name], None if kind.startswith("Cluster") else namespace)
         return [document for group in groups for document in group]
 
-    def resolve(self, binding: Document, default_namespace: str) -> Iterator[Grant]:
+    def resolve(self, binding: Document, default_namespace: str) -> Iterator[BoundRole]:
         """Yield what a binding grants. A RoleBinding without a namespace gets `default_namespace`."""
         ref = binding.ref
         namespace = ANY if ref.kind == "ClusterRoleBinding" else ref.namespace or default_namespace or ANY
         kind, name = (str(get_field(binding.value, "roleRef", key)) for key in ("kind", "name"))
         copies = self._find(kind, name, ref.namespace)
-        has_copies = len(copies) > 1 or len(self._find(ref.kind, ref.name or "", ref.namespace)) > 1
         roles = [role for copy in copies for role in self._aggregate(copy)]
         if not roles:
             assumption = f"the rules of {kind} {name} are not in the repository"
-            yield Grant(namespace, EVERYTHING, binding, assumption=assumption)
+            yield BoundRole(namespace, EVERYTHING, binding, assumption=assumption)
         for role in dict.fromkeys(roles):
-            yield Grant(namespace, self._read_rules(role), binding, role, has_copies=has_copies)
+            yield BoundRole(namespace, self._read_rules(role), binding, role)
 
     def _list_aggregated(self, top: Document) -> list[Document]:
         """Return the roles that supply a role's rules: itself, or those that it aggregates at any depth."""
@@ -184,24 +176,6 @@ def _load_built_in_roles() -> list[Document]:
     """Return the built-in roles. Their `path` is empty."""
     data = resources.files(__package__).joinpath("roles.yaml").read_bytes()
     return [Document("", role.value, role.locator) for role in read_yaml(data)]
-
-
-def list_subjects(binding: Document) -> Iterator[NamespacedName]:
-    """Yield the accounts that a binding applies to. An empty namespace and the name `*` match all."""
-    for subject in get_list(binding.value, "subjects"):
-        text = str(get_field(subject, "name"))
-        match get_field(subject, "kind"), text.split(":"):
-            # A Flux variable could name any account.
-            case "ServiceAccount", _ if "${" in text:
-                yield str(subject.get("namespace") or binding.ref.namespace or ""), ANY
-            case "ServiceAccount", [name]:
-                yield str(subject.get("namespace") or binding.ref.namespace or ""), name
-            case "User", ["system", "serviceaccount", namespace, name]:
-                yield namespace, ANY if "${" in name else name
-            case "Group", ["system", "serviceaccounts", namespace]:
-                yield namespace, ANY
-            case "Group", ["system", "serviceaccounts" | "authenticated"]:
-                yield "", ANY
 
 
 def _read_rules(role: Document) -> Permissions:

@@ -1,0 +1,230 @@
+"""Read kagent's installation, and the ways in to a Service from outside the cluster.
+
+We do not evaluate policies. A guard is any setting that may keep callers out, and it is compared as a whole.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from kagent_render.access.environments import Environment
+from kagent_render.access.grants import Guard, Step, freeze
+from kagent_render.access.pods import Setting, read_pod, step_at
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.manifests.objects import get_field, get_list, walk_fields
+from kagent_render.manifests.v0 import format_pattern
+from kagent_render.sources.parsing import parse_values
+from kagent_render.sources.references import is_installation
+from kagent_render.sources.routes import pod_template
+
+_GUARD_NAME: Final = re.compile(
+    r"(?i)(?<!o)auth|oidc|jwt|whitelist|allow|deny|source-?range|cidr|middleware|plugins|snippet|internal"
+    r"|scheme|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
+)
+"""Matches the annotations and proxy settings that may decide who gets in."""
+_BYPASS_NAME: Final = re.compile(r"(?i)skip.auth|trusted.ip|satisfy|enable-global-auth|funnel")
+"""Matches those that let callers past a guard, so that adding one is a new way in."""
+_ROUTINE_FEATURE: Final = re.compile(
+    r"(?i)target.*|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
+    r"|compress(ion)?|tcpKeepalive|healthCheck|connection|loadBalancer|circuitBreaker"
+)
+"""Matches the fields of a policy that do not decide who may call what."""
+_FEATURE_GROUPS: Final = ("traffic", "backend", "frontend", "mcp", "policies")
+
+
+class Installation(NamedTuple):
+    """The settings of kagent's controller that affect every agent.
+
+    Attributes:
+        controllers: Its workloads. There are none if the repository does not install kagent.
+        settings: Its variables, arguments and configuration, named in lower case without punctuation.
+    """
+
+    controllers: list[Document]
+    settings: list[Setting]
+
+    def find(self, suffix: str) -> list[Setting]:
+        """Return the settings whose names end in `suffix`."""
+        return [setting for setting in self.settings if setting.name.endswith(suffix)]
+
+    @property
+    def login_mode(self) -> str:
+        """How callers log in: `none`, a mode such as `trusted-proxy`, or "" if that is unknown."""
+        modes = {setting.value for setting in self.find("authmode")}
+        if not modes or modes & {"unsecure", "insecure"}:
+            return "none" if self.controllers else ""
+        return ", ".join(sorted(modes))
+
+    @property
+    def has_shell(self) -> bool:
+        """Whether kagent 1.0's own runtime gives agents a shell."""
+        return {setting.value.lower() for setting in self.find("disablebash")} != {"true"}
+
+
+def read_installation(environment: Environment) -> Installation:
+    """Read the controller's settings. Those in a file that may not be deployed count only if all are."""
+    found = list(filter(is_installation, environment.sources))
+    found = [document for document in found if document not in environment.assumed] or found
+    controllers, settings = list(filter(pod_template, found)), list[Setting]()
+    # A ConfigMap that the controller does not read decides nothing.
+    config_maps = [] if controllers else found
+    for controller in controllers:
+        pod = read_pod(controller, controller.ref.namespace or "", environment)
+        for container in pod.containers:
+            settings += pod.list_settings(container)
+        config_maps += environment.graph.routes.list_configuration(controller)
+    for config_map in config_maps:
+        for key, text in as_mapping(config_map.value.get("data")).items():
+            step = step_at(config_map, "data", key)
+            settings.append(Setting(key, str(text), step))
+            content = parse_values(str(text).encode(errors="replace")) if key.endswith(".yaml") else None
+            for at in (("server", "auth", "mode"), ("runtimeDefaults", "builtinTools", "disableBash")):
+                if (value := get_field(content, *at)) is not None:
+                    settings.append(Setting("".join(at), str(value), step))
+    plain = [setting._replace(name=re.sub(r"[\W_]", "", setting.name).lower()) for setting in settings]
+    return Installation(controllers, plain)
+
+
+class Entrance(NamedTuple):
+    """A way in to a Service.
+
+    Attributes:
+        way: A host with its gateway, or the type of a Service.
+        paths: The URL paths that lead in. `*` stands for all.
+        steps: The objects that a request passes, starting from the outside.
+    """
+
+    way: str
+    paths: frozenset[str]
+    guards: frozenset[Guard]
+    steps: tuple[Step, ...]
+
+
+def list_entrances(environment: Environment, namespace: str, name: str) -> Iterator[Entrance]:
+    """Yield the routes, load balancers and unknown objects that lead to a Service."""
+    graph = environment.graph
+    for chain in graph.list_ways_in(namespace, name):
+        ways = list(_list_ways(chain[-1], environment))
+        if not ways:
+            continue
+        # A route can have a guarded rule for one backend, and an open rule for another.
+        backend = chain[-2].ref.name if chain[1:] else name
+        inside = graph.routes.trace(f"{name}.{namespace}.svc", namespace).objects
+        guards = read_guards(environment, [*chain, *inside])
+        steps = tuple(step_at(document, "spec") for document in reversed(chain))
+        for document in chain:
+            for setting in _list_settings(document, environment):
+                if _BYPASS_NAME.search(setting.name):
+                    yield Entrance(f"{ways[0]} by {setting.name}", frozenset([setting.value]), guards, steps)
+        for paths, filters in _list_rules(chain[-1], backend or ""):
+            for way in ways:
+                yield Entrance(way, paths, guards | filters, steps)
+
+
+def _list_ways(document: Document, environment: Environment) -> Iterator[str]:
+    """Yield the addresses at which an object accepts requests from outside the cluster."""
+    kind, spec = document.ref.kind, as_mapping(document.value.get("spec"))
+    annotations = as_mapping(get_field(document.value, "metadata", "annotations"))
+    if kind == "Service":
+        if spec.get("type") in ("LoadBalancer", "NodePort"):
+            yield f"a {spec['type']} Service {spec.get('loadBalancerClass') or ''}".strip()
+        yield from (f"the address {address}" for address in get_list(spec, "externalIPs"))
+        yield from (f"the annotation {key}" for key in annotations if key.endswith("/expose"))
+    elif pod_template(document):
+        # A tunnel connects outwards, so it needs no Service.
+        if re.search("cloudflared|tunnel", f"{document.ref.name} {pod_template(document)}"):
+            yield f"the tunnel {document.ref.name}"
+    elif not kind.endswith(("Backend", "Policy", "Gateway")):
+        gateways = [spec.get("ingressClassName") or annotations.get("kubernetes.io/ingress.class")]
+        gateways += [*get_list(spec, "gateways"), *get_list(spec, "entryPoints")]
+        gateways += (get_field(parent, "name") for parent in get_list(spec, "parentRefs"))
+        hosts = _list_hosts(document)
+        for gateway in () if hosts else environment.graph.routes.list_gateways(document):
+            hosts += _list_hosts(gateway)
+        for host in hosts or ["any host"]:
+            for name in list(filter(None, gateways)) or [kind]:
+                yield f"{host} on {name}"
+
+
+def _list_hosts(document: Document) -> list[str]:
+    hosts = []
+    for at, text in walk_fields(document.value):
+        if re.search(r"^spec\.(\w+\.)?(hosts?|hostnames?|fqdn|match)$|\.fqdn$", format_pattern(at)):
+            hosts.append(text)
+    return hosts
+
+
+def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str], frozenset[Guard]]]:
+    """Yield the paths and the guards of each rule of a route that leads to a backend."""
+    rules = []
+    for rule in (*get_list(route.value, "spec", "rules"), *get_list(route.value, "spec", "routes")):
+        rules += get_list(rule, "http", "paths") or [rule]
+    rules = [rule for rule in rules if freeze(backend) in freeze(rule)]
+    for rule in rules or [None]:
+        matches = [get_field(match, "path", "value") for match in get_list(rule, "matches")]
+        paths = {str(path or "").rstrip("/") or "*" for path in matches or [get_field(rule, "path")]}
+        filters = list(get_list(rule, "middlewares"))
+        for entry in get_list(rule, "filters"):
+            filters += filter(None, [get_field(entry, "extensionRef"), get_field(entry, "externalAuth")])
+        step = Step(f"a filter of {route.ref.kind} {route.ref.name}", route, ("spec",))
+        yield frozenset(paths), frozenset(Guard(freeze(entry), step) for entry in filters)
+
+
+def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
+    """Yield the annotations of a route or Service, or the options of a login proxy."""
+    if not pod_template(document):
+        for key, value in as_mapping(get_field(document.value, "metadata", "annotations")).items():
+            yield Setting(f"annotation {key}", str(value), step_at(document, "metadata", "annotations", key))
+        if ranges := get_field(document.value, "spec", "loadBalancerSourceRanges"):
+            yield Setting("loadBalancerSourceRanges", freeze(ranges), step_at(document, "spec"))
+    elif "auth" in (document.ref.name or ""):
+        pod = read_pod(document, document.ref.namespace or "", environment)
+        yield Setting("the authentication", "", pod.step())
+        for container in pod.containers:
+            yield from pod.list_settings(container)
+
+
+def read_guards(environment: Environment, hops: Sequence[Document]) -> frozenset[Guard]:
+    """Return what restricts the requests that pass through some objects."""
+    guards, policies = set(), []
+    for hop in hops:
+        policies += environment.graph.list_guards(hop)
+        for name, value, step in _list_settings(hop, environment):
+            if _GUARD_NAME.search(name) and not _BYPASS_NAME.search(name):
+                guards.add(Guard((name, value), step._replace(text=f"{name} of {step.text}")))
+        guards.update(_list_features(hop, ("spec", "policies")))
+    # A policy that may not be deployed protects nothing that is.
+    if environment.assumed.isdisjoint(hops):
+        policies = [policy for policy in policies if policy not in environment.assumed]
+    for policy in policies:
+        guards.update(_list_features(policy, ("spec",)))
+    return frozenset(_merge_allow_lists(guards))
+
+
+def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
+    """Yield a guard for each feature of a policy, so that adding a feature changes none of the others."""
+    # A policy may be moved to one rule or listener of its target, which leaves the others open.
+    sections = sorted(text for where, text in walk_fields(policy.value) if where[-1] == "sectionName")
+    for key, value in as_mapping(get_field(policy.value, *at)).items():
+        if key in _FEATURE_GROUPS:
+            yield from _list_features(policy, (*at, key))
+        elif not _ROUTINE_FEATURE.fullmatch(key):
+            step = Step(f"{key} of {policy.ref.kind} {policy.ref.name}", policy, (*at, key))
+            yield Guard((key, freeze([value, sections])), step)
+
+
+def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
+    """Turn all lists of what is allowed into one guard. A second list lets more through than one did."""
+    allow_lists = []
+    for guard in guards:
+        policy, at = guard.step.document, guard.step.field
+        assert policy is not None
+        action = get_field(policy.value, *at, "action") or get_field(policy.value, "spec", "action")
+        if at[-1] in ("authorization", "rules", "rbac") and str(action or "allow").lower() == "allow":
+            allow_lists.append(guard)
+        else:
+            yield guard
+    if allow_lists:
+        yield Guard(frozenset(allow_lists), min((guard.step for guard in allow_lists), key=str))

@@ -1,0 +1,222 @@
+"""Split what a repository deploys into environments: one set of objects for each cluster.
+
+Git rarely names its clusters. So sources are grouped into stacks, which are applied as a whole, and a stack
+belongs to every environment unless it is an alternative to one that is already there.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final
+
+from kagent_render.access.rbac import Rbac
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY
+from kagent_render.manifests.objects import get_field, is_primary
+from kagent_render.sources.checkout import parent_paths
+from kagent_render.sources.graph import ObjectGraph
+from kagent_render.sources.inventory import Inventory
+from kagent_render.sources.kinds import Source, split_words
+from kagent_render.sources.references import RBAC_GROUP, is_installation, list_subjects
+
+_OWN_CLUSTER: Final = "in-cluster"
+
+_Name = tuple[str, str, str | None, str | None]
+"""An object's group, kind, name and namespace."""
+
+
+@dataclass(eq=False)
+class Environment:
+    """What is deployed to one cluster.
+
+    Attributes:
+        name: Empty if the repository has only one environment.
+        stacks: The name of the stack of each of its sources.
+        sources: The source of each of its objects.
+        assumed: The objects that may not be deployed at all.
+    """
+
+    name: str
+    stacks: dict[Source, str]
+    sources: dict[Document, Source]
+    assumed: set[Document]
+    graph: ObjectGraph
+
+    @cached_property
+    def rbac(self) -> Rbac:
+        """Its roles and bindings."""
+        return Rbac(self.graph.objects)
+
+    def find(self, kind: str, namespace: str | None, name: str) -> list[Document]:
+        """Return the definitions of an object. There are several only if some of them are assumed."""
+        return [found for found in self.graph.find(kind, namespace, name) if found.ref.kind == kind]
+
+
+@dataclass(eq=False)
+class _Stack:
+    """The sources that one root, such as a Flux root, an overlay or a loose file, deploys to one cluster.
+
+    Attributes:
+        objects: The objects that matter to agents.
+        deployers: The names of its Flux and Argo CD objects.
+    """
+
+    name: str
+    destination: str
+    is_assumed: bool
+    sources: list[Source] = field(default_factory=list)
+    objects: dict[_Name, Document] = field(default_factory=dict)
+    deployers: set[_Name] = field(default_factory=set)
+
+    def excludes(self, other: _Stack) -> bool:
+        """Return whether two stacks are for different clusters."""
+        if self.destination and other.destination and self.destination != other.destination:
+            return True
+        # A cluster has only one Kustomization or Application of a name, such as `flux-system`.
+        if self.deployers & other.deployers:
+            return True
+        if self.objects.keys().isdisjoint(other.objects):
+            return False
+        # Overlays share most of their objects. Sharing a few, such as one model, is only an override.
+        mine, theirs = {name[:3] for name in self.objects}, {name[:3] for name in other.objects}
+        is_loose = self.sources[-1].is_plain or other.sources[-1].is_plain
+        size = max(len(mine), len(theirs)) if is_loose else min(len(mine), len(theirs))
+        return 2 * len(mine & theirs) > size
+
+    def measure_distance(self, other: _Stack) -> tuple[int, int, str]:
+        """Sort first the stacks that are named alike, as `agents/prod` and `tools/prod` are."""
+        mine, theirs = split_words(self.name), split_words(other.name)
+        return -len(mine & theirs), len(mine ^ theirs), other.name
+
+
+def find_environments(inventory: Inventory, find_project: Callable[[Source], str]) -> list[Environment]:
+    """Return at least one environment. `find_project` gives the directory of a source's project, or ""."""
+    stacks = _list_stacks(inventory, find_project)
+    counts = Counter(name for stack in stacks for name in (*stack.objects, *stack.deployers))
+    has_destinations = len({stack.destination for stack in stacks} - {""}) > 1
+    contested, common = [], []
+    for stack in stacks:
+        has_rival = any(counts[name] > 1 for name in (*stack.objects, *stack.deployers))
+        if has_rival or (has_destinations and stack.destination):
+            contested.append(stack)
+        else:
+            common.append(stack)
+
+    # Each contested stack needs one environment in which none of its objects is overridden.
+    environments, placed = [], set[_Stack]()
+    for seed in contested:
+        if seed in placed:
+            continue
+        members = [seed]
+        for stack in sorted(contested, key=seed.measure_distance):
+            if stack is not seed and not any(map(stack.excludes, members)):
+                members.append(stack)
+        winners: dict[_Name, Document] = {}
+        for stack in members:
+            winners = stack.objects | winners
+            if all(winners[name].value == document.value for name, document in stack.objects.items()):
+                placed.add(stack)
+        environments.append(_assemble(seed.name, [*members, *common], inventory))
+    if len(environments) == 1:
+        environments[0].name = ""
+    return environments or [_assemble("", common, inventory)]
+
+
+def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) -> list[_Stack]:
+    # Only these are always built, so other objects would make the result depend on the edit.
+    start = [document for document in inventory.objects if is_primary(document) or is_installation(document)]
+    relevant = set(inventory.graph.follow(start))
+    stacks: dict[tuple[str, bool], _Stack] = {}
+    for source in inventory.sources:
+        root, destination = _name_root(source.chain[0], find_project), read_destination(source)
+        name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
+        is_assumed = _is_left_out(source.chain[0], inventory)
+        stack = stacks.setdefault((name, is_assumed), _Stack(name, "", is_assumed))
+        stack.destination = stack.destination or destination
+        stack.sources.append(source)
+        # What may not be deployed never displaces what is.
+        if is_assumed:
+            continue
+        deployer = source.definition
+        if deployer and deployer.ref.name and (source.matters or deployer.ref.kind == "Kustomization"):
+            stack.deployers.add(_name(deployer))
+        for document in relevant.intersection(source.objects):
+            stack.objects[_name(document)] = document
+    return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
+
+
+def _name(document: Document) -> _Name:
+    ref = document.ref
+    return ref.group, ref.kind, ref.name, None if ref.kind.startswith("Cluster") else ref.namespace
+
+
+def _name_root(root: Source, find_project: Callable[[Source], str]) -> str:
+    # The Kustomizations of one Flux cluster are kept in one directory.
+    if root.definition and root.definition.ref.kind == "Kustomization":
+        return posixpath.dirname(root.path).removesuffix("/flux-system") or "."
+    return (root.is_plain and find_project(root)) or root.label
+
+
+def read_destination(source: Source) -> str:
+    """Return the cluster that Argo CD or Flux deploys a source to, or "" if nothing says so."""
+    destination = ""
+    for outer in source.chain:
+        spec = get_field(outer.definition and outer.definition.value, "spec")
+        named = get_field(spec, "destination", "name") or get_field(spec, "destination", "server")
+        named = str(named or get_field(spec, "kubeConfig", "secretRef", "name") or "")
+        if named == _OWN_CLUSTER or "//kubernetes.default" in named:
+            destination = destination or _OWN_CLUSTER
+        elif named:
+            destination = named
+    return destination
+
+
+def _is_left_out(root: Source, inventory: Inventory) -> bool:
+    """Return whether the kustomization beside a source, or beside its directory, does not include it."""
+    for depth, directory in enumerate(list(parent_paths(root.path))[:2]):
+        neighbor = inventory.checkout.find_kustomization(directory)
+        if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
+            continue
+        if root.is_plain and depth == 0:
+            return True
+        # An overlay or an Application may be applied by hand, unless Flux or Argo CD manages its place.
+        for source in inventory.sources:
+            if source.definition and source.chain[0] is not root and neighbor in source.inputs:
+                return root.path not in source.inputs
+    return False
+
+
+def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Environment:
+    """Combine stacks. If several define an object, the first one wins."""
+    environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
+    for stack in sorted(members, key=lambda member: member.is_assumed):
+        for source in stack.sources:
+            environment.stacks[source] = stack.name
+            for document in source.objects if source.is_built else ():
+                is_overridden = _name(document) in defined and _name(document) in stack.objects
+                if not is_overridden and document not in environment.sources:
+                    environment.sources[document] = source
+                    environment.assumed.update([document] if stack.is_assumed else ())
+        defined.update(stack.objects)
+    if len(environment.sources) != len(inventory.objects):
+        environment.graph = ObjectGraph(environment.sources)
+    environment.assumed.update(_find_stray_bindings(environment))
+    return environment
+
+
+def _find_stray_bindings(environment: Environment) -> Iterator[Document]:
+    """Yield the bindings that nothing deploys, although Flux or Argo CD deploys their account.
+
+    Otherwise an example in `docs/` would excuse the same binding in production.
+    """
+    for binding, source in environment.sources.items():
+        if binding.ref.group != RBAC_GROUP or source.definition or EXTERNAL_DIRECTORY in source.path:
+            continue
+        for subject in list_subjects(binding):
+            accounts = environment.find("ServiceAccount", *subject)
+            if any(environment.sources[account].definition for account in accounts):
+                yield binding

@@ -1,0 +1,169 @@
+"""Evaluate one version of a repository: its environments, their agents and their grants."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cache, cached_property
+
+from kagent_render.access.entrances import Installation
+from kagent_render.access.environments import Environment, find_environments
+from kagent_render.access.grants import MAY_NOT_BE_DEPLOYED, Grant
+from kagent_render.access.pods import read_pod
+from kagent_render.access.profiles import Profile, Profiler, ProjectSettings, Runtime
+from kagent_render.access.rules import RULES
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.settings import effective_image
+from kagent_render.compiler.skills import artifact_fields
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY
+from kagent_render.manifests.hub import Variant
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.toolpins import read_pins
+from kagent_render.pipeline.inventory import RepositoryView
+from kagent_render.pipeline.roots import Root
+from kagent_render.sources.inferred import is_same_object
+from kagent_render.sources.inventory import DEFAULT_NAMESPACE
+from kagent_render.sources.kinds import Source
+from kagent_render.sources.references import is_agent, is_installation
+
+
+@dataclass(eq=False)
+class Access:
+    """What is allowed in one environment. `profiles` has its agents, then what belongs to none of them."""
+
+    environment: Environment
+    installation: Installation
+    profiles: list[Profile]
+
+    @cached_property
+    def grants(self) -> dict[Profile, dict[str, list[Grant]]]:
+        """The grants of each profile, by the name of their rule."""
+        grants = {}
+        for profile in self.profiles:
+            grants[profile] = {
+                name: list(_mark_assumed(rule(profile), profile)) for name, rule in RULES.items()
+            }
+        return grants
+
+    @cached_property
+    def grant_set(self) -> set[Grant]:
+        """All grants, whoever has them."""
+        return {grant for by_rule in self.grants.values() for grants in by_rule.values() for grant in grants}
+
+    def find_profiles(self, manifest: Document) -> list[Profile]:
+        """Return the profiles of an agent that a project compiles, if this environment deploys it."""
+        namesakes = self._by_name.get(manifest.ref.name or "", ())
+        return [found for found in namesakes if found.document and is_same_object(found.document, manifest)]
+
+    @cached_property
+    def _by_name(self) -> dict[str, list[Profile]]:
+        by_name: dict[str, list[Profile]] = {}
+        for profile in self.profiles:
+            by_name.setdefault(profile.name, []).append(profile)
+        return by_name
+
+
+def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
+    assumed = profile.environment.assumed
+    for grant in grants:
+        if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
+            yield replace(grant, assumptions=grant.assumptions | {MAY_NOT_BE_DEPLOYED})
+        else:
+            yield grant
+
+
+def evaluate(view: RepositoryView, compiled: Sequence[tuple[Root, Preparation]]) -> list[Access]:
+    """Return the access of the selected agents in each environment.
+
+    Args:
+        view: One version of a repository, with a complete inventory.
+        compiled: Its projects. They supply only what no manifest says, such as the runtime of a Harness.
+    """
+    projects = {"": ProjectSettings(pins=read_pins(view.top.files).by_server)}
+    for root, preparation in compiled:
+        if not root.inferred:
+            assert root.config is not None
+            config = replace(root.config.document, path=config_path(root.repo_path))
+            projects[_name_project(root)] = ProjectSettings(config, read_pins(root.files).by_server)
+        _add_compiled(projects["" if root.inferred else _name_project(root)], root, preparation)
+    # A project can build an overlay that lies outside its directory.
+    owners = {}
+    for root, preparation in compiled:
+        for entry in preparation.entrypoints:
+            owners[posixpath.normpath(posixpath.join(root.repo_path, entry.path))] = _name_project(root)
+
+    @cache
+    def find_project(source: Source) -> str:
+        listed = owners.get(source.path) or owners.get(posixpath.dirname(source.path))
+        return listed or _name_project(view.find_project(source))
+
+    accesses = []
+    for environment in find_environments(view.inventory, find_project):
+        profiler, profiles = Profiler(environment), list[Profile]()
+        for document, source in environment.sources.items():
+            if not is_agent(document) or EXTERNAL_DIRECTORY in source.path or view.is_excluded(source.path):
+                continue
+            project = projects.get(find_project(source), projects[""])
+            if project.config or view.is_selected(source):
+                namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
+                profiles += profiler.list_profiles(document, namespace, project)
+        profiles += _list_shared(environment, view, profiles).values()
+        accesses.append(Access(environment, profiler.installation, profiles))
+    return accesses
+
+
+def _name_project(root: Root | None) -> str:
+    return (root.repo_path or ".") if root else ""
+
+
+def _add_compiled(project: ProjectSettings, root: Root, preparation: Preparation) -> None:
+    assert root.config is not None
+    for outcome in preparation.pairs:
+        if (pair := outcome.compiled or outcome.attempted) is None:
+            continue
+        harness = pair.harness
+        if not root.config.locks_only:
+            # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
+            is_ours = pair.record.runtime_name == "kagent-runtime"
+            is_ours &= harness.is_v1 or harness.variant is not Variant.KAGENT
+            project.runtimes[harness.identity] = Runtime(
+                effective_image(harness, preparation.policy), is_ours
+            )
+        texts = project.skill_texts.setdefault((pair.pair.namespace, pair.pair.template), [])
+        for node in pair.nodes:
+            for _, source in artifact_fields(node.template):
+                if isinstance(package := preparation.packages.get(source), Package):
+                    files = package.files.values()
+                    texts += (file.data.decode(errors="replace") for file in files if b"\0" not in file.data)
+
+
+def _list_shared(
+    environment: Environment, view: RepositoryView, agents: list[Profile]
+) -> Mapping[str, Profile]:
+    """Return a profile for each stack, with what it deploys that belongs to none of the `agents`."""
+    shared: dict[str, Profile] = {}
+
+    def find_profile(source: Source | None) -> Profile:
+        stack = environment.stacks[source] if source else ""
+        return shared.setdefault(stack, Profile(environment, stack, ProjectSettings()))
+
+    find_profile(None).services += environment.graph.list_chart_services()
+    used = {document for agent in agents for document in agent.documents}
+    for document, source in environment.sources.items():
+        ref = document.ref
+        # A plugin runs even if its PlatformAgent is installed from elsewhere.
+        is_plugin = ref.kind == "AgentPlugin" and document not in used and view.is_selected(source)
+        if (is_plugin or is_installation(document)) and not view.is_excluded(source.path):
+            profile, namespace = find_profile(source), ref.namespace or DEFAULT_NAMESPACE
+            profile.documents[document] = namespace
+            if is_plugin:
+                profile.pods.append(read_pod(document, namespace, environment))
+            elif ref.kind == "Service":
+                profile.services.append((ref.namespace or "", ref.name or ""))
+    for gap in view.gaps:
+        if gap.source is None or gap.source in environment.stacks:
+            find_profile(gap.source).gaps.append(gap)
+    return shared

@@ -1,0 +1,211 @@
+"""Subtract the grants of the base from those of the head, and group what is left by its cause."""
+
+from __future__ import annotations
+
+import itertools
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from difflib import SequenceMatcher
+from typing import NamedTuple
+
+from kagent_render.access.evaluation import Access
+from kagent_render.access.grants import Baseline, Grant, Guard, Step
+from kagent_render.access.profiles import Profile
+from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
+from kagent_render.access.rules import RULES
+from kagent_render.common.diagnostics.model import SourcePosition
+from kagent_render.manifests.credentials import redact_credentials
+from kagent_render.manifests.objects import get_field, walk_fields
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One reason why `--fail-on risk` fails. Its text comes from manifests, so escape it for display.
+
+    Attributes:
+        rule: The name of a rule in docs/reference/risk.md.
+        message: What is now allowed.
+        detail: The path that leads to it.
+        agents: The affected agents, as `NAMESPACE/NAME`. Empty if it is about the installation or a file.
+        environment: Empty if the repository has only one.
+        file: The file that causes it, relative to the repository.
+        line: The 1-based line in that file.
+    """
+
+    rule: str
+    message: str
+    detail: str
+    agents: tuple[str, ...]
+    environment: str
+    file: str
+    line: int
+
+
+class _Gain(NamedTuple):
+    """An uncovered grant of one profile. If it was allowed before, it has lost some guards."""
+
+    profile: Profile
+    grant: Grant
+    lost: frozenset[Guard]
+
+
+@dataclass
+class Comparison:
+    """The findings between two versions.
+
+    Attributes:
+        earlier: The profiles of the base that each profile of the head continues.
+        by_profile: The findings that affect each profile of the head.
+    """
+
+    findings: list[Finding] = field(default_factory=list)
+    earlier: dict[Profile, list[Profile]] = field(default_factory=dict)
+    by_profile: defaultdict[Profile, list[Finding]] = field(default_factory=lambda: defaultdict(list))
+
+
+def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison:
+    """Return the grants of `head` that `base` does not cover, as findings in the order of the rules."""
+    comparison = Comparison()
+    old_grants = {profile: grants for access in base for profile, grants in access.grants.items()}
+    for access, old_profiles in _match_environments(base, head):
+        comparison.earlier |= _match_agents(old_profiles, access.profiles)
+        for rule in RULES:
+            held = (grant for old in old_profiles for grant in old_grants[old][rule])
+            shared, gains = Baseline(grant for grant in held if not grant.is_per_agent), []
+            for profile, grants in access.grants.items():
+                own = Baseline(
+                    grant for old in comparison.earlier[profile] for grant in old_grants[old][rule]
+                )
+                for grant in grants[rule]:
+                    baseline = own if grant.is_per_agent else shared
+                    if remainder := baseline.subtract(grant):
+                        gains.append(_Gain(profile, remainder, baseline.list_lost_guards(grant)))
+            for cause, group in _group_by_cause(gains, old_profiles):
+                comparison.findings.append(_describe(rule, cause, group))
+                for profile in {gain.profile for gain in group}:
+                    comparison.by_profile[profile].append(comparison.findings[-1])
+    return comparison
+
+
+def _match_environments(
+    base: Sequence[Access], head: Sequence[Access]
+) -> Iterator[tuple[Access, list[Profile]]]:
+    """Yield each environment of the head, with the profiles that its cluster had in the base."""
+    stacks = {access: set(access.environment.stacks.values()) for access in (*base, *head)}
+    files = {access: {(found.path, found.ref) for found in access.environment.sources} for access in stacks}
+
+    def rank(pair: tuple[Access, Access]) -> tuple[float, ...]:
+        old, new = pair
+        names = SequenceMatcher(None, old.environment.name, new.environment.name)
+        return (
+            _measure_overlap(stacks[old], stacks[new]),
+            _measure_overlap(files[old], files[new]),
+            old.grant_set == new.grant_set if base[1:] else True,
+            names.ratio(),
+        )
+
+    # A name may change, so the most similar environments are paired first, and each only once.
+    pairs = sorted(itertools.product(base, head), key=rank, reverse=True)
+    partners: dict[Access, Access] = {}
+    for old, new in pairs:
+        if new not in partners and old not in partners.values():
+            partners[new] = old
+    remaining = {stack for access in head for stack in stacks[access]}
+    for access in head:
+        profiles, wanted = list[Profile](), {"", *stacks[access]}
+        if partner := partners.get(access):
+            # A stack that is gone was renamed or merged. One that is elsewhere is for another cluster.
+            profiles += (old for old in partner.profiles if old.stack in wanted or old.stack not in remaining)
+            wanted -= {"", *stacks[partner]}
+        # When an environment splits, or two become one, each stack keeps what it had.
+        for old, new in pairs:
+            if new is access and not (partner and old in partners.values()):
+                profiles += (profile for profile in old.profiles if profile.stack in wanted)
+                wanted -= {"", *stacks[old]}
+        yield access, profiles
+
+
+def _measure_overlap(first: Collection[object], second: Collection[object]) -> float:
+    return len({*first} & {*second}) / (len({*first, *second}) or 1)
+
+
+def _match_agents(base: Sequence[Profile], head: Sequence[Profile]) -> dict[Profile, list[Profile]]:
+    """Pair agents by their names. A renamed agent is recognized by its namespace and its prompt."""
+    by_name: defaultdict[tuple[str, str], list[Profile]] = defaultdict(list)
+    for old in base:
+        by_name[old.namespace, old.name].append(old)
+    names = {(new.namespace, new.name) for new in head}
+    gone = {_read_purpose(old[0]): old for name, old in by_name.items() if name not in names}
+    earlier = {}
+    for new in head:
+        earlier[new] = by_name[new.namespace, new.name] or gone.pop(_read_purpose(new), [])
+    return earlier
+
+
+def _read_purpose(profile: Profile) -> tuple[str, ...]:
+    texts = []
+    for document in profile.documents:
+        for at, text in walk_fields(document.value):
+            if str(at[-1]) in ("systemMessage", "systemPrompt", "image") or at[0] == "data":
+                texts.append(text)
+    # Another namespace has other Secrets.
+    return profile.namespace, *(texts or [profile.name])
+
+
+# The rest only words the findings. It cannot change a verdict.
+
+
+def _group_by_cause(gains: Sequence[_Gain], base: Sequence[Profile]) -> Iterator[tuple[Step, list[_Gain]]]:
+    """Group gains by the object whose edit causes them, so that ten agents of one role make one finding."""
+    groups: dict[object, tuple[Step, list[_Gain]]] = {}
+    for gain in gains:
+        steps = [step for step in gain.grant.path if step.document or step.place]
+        steps += sorted((guard.step for guard in gain.grant.guards if guard.step.document), key=str)
+        edited = [step for step in steps if _is_edited(step, base)]
+        cause = (edited or steps or [Step("")])[0]
+        # If nothing on the path was edited, the cause is shared, as a flag of the server is.
+        key = (cause.document or cause.place) if edited else gain.grant.subject
+        groups.setdefault(key, (cause, []))[1].append(gain)
+    return iter(groups.values())
+
+
+def _is_edited(step: Step, base: Sequence[Profile]) -> bool:
+    if step.document is None or not base:
+        return True
+    ref, environment = step.document.ref, base[0].environment
+    # A binding is edited through its subjects too, and a list of tools through its approvals.
+    at = step.field[:-1] if step.field[-1:] in (("roleRef",), ("toolNames",)) else step.field
+    for old in environment.find(ref.kind, ref.namespace, ref.name or ""):
+        values = [get_field({**version.value, "metadata": None}, *at) for version in (old, step.document)]
+        if values[0] == values[1] and old not in environment.assumed:
+            return at[:1] == ("metadata",) and get_field(old.value, *at) != get_field(
+                step.document.value, *at
+            )
+    return True
+
+
+def _describe(rule: str, cause: Step, gains: Sequence[_Gain]) -> Finding:
+    if tool_powers := [gain.grant.tool_power for gain in gains if gain.grant.tool_power]:
+        message, detail = (
+            f"can now {format_abilities(tool_powers)}",
+            format_path(group_by_path(tool_powers)[0]),
+        )
+    else:
+        message, detail = _write_sentences(gains), str(cause)
+    position = cause.position or SourcePosition("", 1, 1)
+    agents = {f"{gain.profile.namespace}/{gain.profile.name}" for gain in gains if gain.profile.document}
+    message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
+    environment = gains[0].profile.environment.name
+    return Finding(rule, message, detail, tuple(sorted(agents)), environment, position.path, position.line)
+
+
+def _write_sentences(gains: Sequence[_Gain]) -> str:
+    texts: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    for _, grant, lost in gains:
+        text = grant.text
+        if lost:
+            names = format_names(sorted({guard.step.text for guard in lost}))
+            text = f"{text}, but {names} changed or was removed" if text else f"changed or lost {names}"
+        texts[grant.subject][text + (" (assumed)" if grant.assumptions else "")] = None
+    return "; ".join(f"{subject} {format_names(parts)}".strip() for subject, parts in texts.items())

@@ -1,0 +1,132 @@
+"""A grant is one thing that a commit allows. `--fail-on risk` fails on a grant that the base does not cover."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kagent_render.access.rbac import ANY, EVERYTHING, Permissions
+from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
+from kagent_render.common.formats.document import Document
+
+if TYPE_CHECKING:
+    from kagent_render.access.profiles import ToolPower
+
+MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
+
+
+class Step(NamedTuple):
+    """One link in the path to a grant: a field of an object, or else a `place` in a file."""
+
+    text: str
+    document: Document | None = None
+    field: FieldPath = ()
+    place: SourcePosition | None = None
+
+    @property
+    def position(self) -> SourcePosition | None:
+        """The file and line. Finding them is slow, so ask only in order to display them."""
+        return _locate(self.document, self.field) if self.document else self.place
+
+    def __str__(self) -> str:
+        position = self.position
+        return f"{self.text} ({position.path}:{position.line})" if position else self.text
+
+
+@lru_cache(maxsize=4096)
+def _locate(document: Document, at: FieldPath) -> SourcePosition:
+    return document.position(at)
+
+
+@dataclass(frozen=True, slots=True)
+class Guard:
+    """Something that restricts a grant, such as a login. Only `value` is compared, and only `step` shown."""
+
+    value: Hashable
+    step: Step = field(compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """One thing that is allowed. Grants are equal if they allow the same, wherever they are written.
+
+    Attributes:
+        value: What is allowed, as raw data. It may hold a credential, so it is never shown.
+        subject: What the grant is about, such as `server shop/tools`. It starts the sentence of a finding.
+        text: The rest of that sentence. Neither of the two decides anything.
+        path: The manifests that lead to the grant.
+        namespace: Where it applies: a namespace, `*` for all, or empty if it is not about the cluster.
+        extent: How far it goes there, such as which objects can be deleted.
+        guards: What restricts it.
+        assumptions: What had to be assumed, because the repository does not say.
+        is_indirect: Whether it takes an escalation, or a shell that bypasses a tool list.
+        is_per_agent: Whether it belongs to one agent. Otherwise all agents of the environment share it.
+        is_harmless: Whether having it is no gain, so that only the loss of a guard is.
+        tool_power: For an ability, the tool that gives it.
+    """
+
+    value: Hashable
+    subject: str = field(compare=False)
+    text: str = field(compare=False)
+    path: tuple[Step, ...] = field(compare=False)
+    namespace: str = ""
+    extent: Permissions = EVERYTHING
+    guards: frozenset[Guard] = frozenset()
+    assumptions: frozenset[Hashable] = frozenset()
+    is_indirect: bool = False
+    is_per_agent: bool = False
+    is_harmless: bool = False
+    tool_power: ToolPower | None = field(default=None, compare=False)
+
+
+class Baseline:
+    """The grants that were already allowed."""
+
+    def __init__(self, grants: Iterable[Grant]) -> None:
+        self._by_value: defaultdict[Hashable, dict[Grant, None]] = defaultdict(dict)
+        for grant in grants:
+            self._by_value[grant.value][grant] = None
+
+    def subtract(self, grant: Grant) -> Grant | None:
+        """Return the part of a grant that goes beyond the baseline, or None if all of it is covered."""
+        held = self._by_value[grant.value]
+        if grant in held or (grant.is_harmless and not self._list_comparable(grant)):
+            return None
+        # Adding a guard is safe. Changing one is not, since we do not evaluate what it lets through.
+        extents = [old.extent for old in self._list_comparable(grant) if old.guards <= grant.guards]
+        remainder = _subtract_extents(grant.extent, frozenset(extents))
+        return replace(grant, extent=remainder) if remainder else None
+
+    def list_lost_guards(self, grant: Grant) -> frozenset[Guard]:
+        """Return the guards that an uncovered grant used to have. There are none if the grant is new."""
+        lost = [old.guards - grant.guards for old in self._list_comparable(grant)]
+        return min(lost, key=len, default=frozenset())
+
+    def _list_comparable(self, grant: Grant) -> list[Grant]:
+        comparable = []
+        for old in self._by_value[grant.value]:
+            # What a hijacked agent could do in theory does not excuse a tool that does it by mistake.
+            if old.is_indirect and not grant.is_indirect:
+                continue
+            # A guess does not excuse a real grant, or a guess about something else.
+            if not old.assumptions <= grant.assumptions:
+                continue
+            # All namespaces include each one, but not the empty one of a grant outside the cluster.
+            if old.namespace == grant.namespace or (old.namespace == ANY and grant.namespace):
+                comparable.append(old)
+        return comparable
+
+
+@lru_cache(maxsize=4096)
+def _subtract_extents(extent: Permissions, held: frozenset[Permissions]) -> Permissions:
+    union = frozenset().union(*held)
+    return frozenset(permission for permission in extent if not permission.is_within(union))
+
+
+def freeze(value: object) -> str:
+    """Return JSON data in a hashable form that does not depend on the order of its keys."""
+    return json.dumps(value, sort_keys=True)

@@ -1,0 +1,120 @@
+"""Find the fields of kagent's kinds whose meaning we do not know.
+
+The table below is written by hand on purpose. A field that kagent adds, or that a maintainer adds to our
+schemas, fails both gates until somebody has decided what it means and listed it here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from typing import Any, Final
+
+import yaml
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.decoding import KIND_VERSIONS
+from kagent_render.manifests.objects import is_foreign_agent
+from kagent_render.manifests.shape import FieldShape, get_shape
+
+# A field without a value is covered with all that it contains. A list has the fields of its items.
+_MODELED: Final = """
+AgentTemplate: &template
+  description:
+  systemPrompt:
+  systemPromptFrom: {name, key}
+  promptTemplate: {dataSources: {name, alias}}
+  modelConfig: {name, namespace}
+  tools:
+    mcp: {server: {kind, name, namespace}, tools, requireApproval}
+    subAgent: {name, description, templateRef: {name}}
+    agent: {name, description, templateRef: {name}, isolation}
+  skills:
+    name:
+    source: &source {oci, git: {url, commit}, bucket: {s3: {bucket, key, versionId, endpoint, region}}, path}
+  plugins: {source: *source, skills}
+  outputSchema:
+  outputSchemaFrom: {name, key}
+  outputSchemaStrict:
+  harnesses: {include: {name}}
+Agent: {template: {ref: {name}, inline: *template}, harnessRef: {name}, egressPolicyRefs: {name}}
+Harness:
+  kagent:
+    memory: {modelConfigRef: {name, namespace}, ttlDays}
+    compaction:
+      {compactionInterval, overlapSize, tokenThreshold, eventRetentionSize,
+       summarizer: {modelConfigRef: {name, namespace}, promptTemplate}}
+  claude: {}
+  codex: {}
+  byo: {}
+  python: {}
+  workload: {image, command, args}
+  env: {name, value, credentialRef: {name, key, optional}}
+  substrate: {workerPoolRef: {name}, snapshotPolicy: {location}}
+  allowedAgentTemplates: {selector}
+RemoteMCPServer:
+  {description, url, protocol, timeout, sseReadTimeout, terminateOnClose, tokenPassthrough,
+   headersFrom: {name, value, valueFrom: {type, name, key}},
+   allowedNamespaces: {from, selector: {matchLabels, matchExpressions}},
+   tls: {disableVerify, caCertSecretRef, caCertSecretKey, disableSystemCAs},
+   actorJwt: {audiences, expirationSeconds}}
+EgressPolicy:
+  destinations:
+    origin:
+    authentication:
+      {header, prefix, secretKeyRef: {name, key, optional}, actorJwt: {audiences, expirationSeconds}}
+AgentPlugin: {agentRef, image, imagePullPolicy, targetProfile, config, env: {name, value, valueFrom}}
+0.x:
+  {type, description, documentationUrl, iconUrl, provider, version, memory,
+   allowedNamespaces: {from, selector}, sandbox: {network: {allowedDomains}},
+   skills: {refs, gitRefs: {name, path, ref, url}, s3Refs: {name, region, uri}, gitAuthSecretRef,
+     imagePullSecrets, initContainer: {env, resources}},
+   byo: {deployment: &deployment
+     {affinity, annotations, args, cmd, deploymentAnnotations, env, envFrom, extraContainers, image,
+      imagePullPolicy, imagePullSecrets, imageRegistry, labels, nodeSelector, podSecurityContext, replicas,
+      resources, securityContext, serviceAccountConfig, serviceAccountName, tolerations, volumeMounts,
+      volumes, workingDir}},
+   declarative:
+     {a2aConfig, context: {compaction}, deployment: *deployment, executeCodeBlocks, modelConfig,
+      memory: {modelConfig, ttlDays}, promptTemplate: {dataSources}, runtime, shareTools, stream,
+      systemMessage, systemMessageFrom,
+      tools: {type, headersFrom, isolateSessions, agent: {apiGroup, kind, name, namespace},
+        mcpServer: {allowedHeaders, apiGroup, kind, name, namespace, requireApproval, toolNames}}}}
+"""
+
+
+def read_unknown_fields(document: Document) -> dict[str, Any]:
+    """Return `{"spec": ...}` with only the unknown fields of an object, or `{}` if it has none."""
+    spec = _subtract(document.value.get("spec"), _list_modeled(document.ref.api_version, document.ref.kind))
+    return {"spec": spec} if spec else {}
+
+
+@cache
+def _list_modeled(api_version: str, kind: str) -> Any:
+    table = yaml.load(_MODELED, yaml.CSafeLoader)
+    if is_foreign_agent(api_version.partition("/")[0], kind):
+        return table["0.x"]
+    version = KIND_VERSIONS.get((api_version, kind))
+    # For the other kinds, every field that passes validation is known.
+    return table.get(kind) or (_describe_shape(FieldShape(model=version.model)) if version else None)
+
+
+def _describe_shape(field: FieldShape) -> Mapping[str, Any] | None:
+    model = (field.items or field).model
+    if model is None or get_shape(model).extra:
+        return None
+    return {name: _describe_shape(child) for name, child in get_shape(model).fields.items()}
+
+
+def _subtract(value: Any, modeled: Mapping[str, Any] | None) -> Any:
+    """Return the parts of `value` that are not in `modeled`, or something empty if there are none."""
+    if modeled is None or not isinstance(value, dict | list):
+        return None
+    if isinstance(value, list):
+        # The whole item is kept, so that moving an unknown field to another item is a change.
+        return [item for item in value if _subtract(item, modeled)]
+    rest = {key: part for key, part in value.items() if key not in modeled}
+    for key in value.keys() & modeled.keys():
+        if inner := _subtract(value[key], modeled[key]):
+            rest[key] = inner
+    return rest

@@ -1,0 +1,180 @@
+"""Describe an agent's abilities in words, and as the JSON of `show`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any, Final
+
+from kagent_render.access.profiles import Profile, ToolPower
+from kagent_render.access.rbac import ANY, Permissions
+from kagent_render.manifests.toolpins import Ability
+
+_PHRASES: Final = {
+    Ability.READ_SECRETS: "read Secrets",
+    Ability.CHANGE_CLUSTER: "change Kubernetes objects",
+    Ability.RUN_CODE: "run code",
+    Ability.SEND_DATA: "send data to an address that the model chooses",
+    Ability.WRITE: "call tools that are not read-only",
+    Ability.UNKNOWN: "do things whose effect is unknown",
+}
+_ORDER: Final = {ability: index for index, ability in enumerate(Ability)}
+_READS: Final = ("get", "list", "watch")
+_MAX_NAMES: Final = 4
+_BASES: Final = ("direct", "indirect", "assumed")
+
+
+def format_names(names: Collection[str]) -> str:
+    """Join the first few names, and count the rest."""
+    if len(names) <= _MAX_NAMES:
+        return ", ".join(names)
+    return f"{', '.join(list(names)[: _MAX_NAMES - 1])} and {len(names) - _MAX_NAMES + 1} more"
+
+
+def format_scope(namespaces: Collection[str]) -> str:
+    """Return words such as `in all namespaces`, or nothing if there are no namespaces."""
+    if ANY in namespaces:
+        return "in all namespaces"
+    return (
+        f"in namespace{'s' if len(namespaces) > 1 else ''} {format_names(namespaces)}" if namespaces else ""
+    )
+
+
+def group_by_ability(ways: Iterable[ToolPower]) -> list[list[ToolPower]]:
+    """Group by ability, approval and basis. A group is left out if one on a firmer basis says as much."""
+    groups: defaultdict[tuple[int, bool, int], list[ToolPower]] = defaultdict(list)
+    for way in ways:
+        tool, power = way
+        if power.is_shown:
+            groups[_ORDER[power.ability], tool.needs_approval, _BASES.index(way.basis)].append(way)
+    shown, said = [], set()
+    for key in sorted(groups):
+        scopes = {(key[:2], power.namespace, power.qualifier) for _, power in groups[key]}
+        if not scopes <= said and (key[:2], ANY, "") not in said:
+            shown.append(groups[key])
+        said |= scopes
+    return shown
+
+
+def group_by_path(ways: Iterable[ToolPower]) -> list[list[ToolPower]]:
+    """Group ways by the binding and the grant that they come from. Broad and short paths come first."""
+    groups: defaultdict[object, list[ToolPower]] = defaultdict(list)
+    for way in sorted(
+        ways,
+        key=lambda found: (_BASES.index(found.basis), found.power.namespace != ANY, len(found.power.via)),
+    ):
+        tool, power = way
+        source = (power.bound.binding, power.assumptions) if power.bound else power.via
+        groups[tool.member, tool.origin, source].append(way)
+    return list(groups.values())
+
+
+def _list_namespaces(ways: Iterable[ToolPower]) -> list[str]:
+    namespaces = {power.namespace for _, power in ways if power.namespace}
+    return [ANY] if ANY in namespaces else sorted(namespaces)
+
+
+def _list_tools(ways: Iterable[ToolPower]) -> list[str]:
+    return list(dict.fromkeys(tool.name for tool, _ in ways if tool.name))
+
+
+def format_ability(ways: Sequence[ToolPower]) -> str:
+    """Describe a group of `group_by_ability`, such as `read Secrets in all namespaces, without approval`."""
+    approval = "with approval" if ways[0].tool.needs_approval else "without approval"
+    basis = ways[0].basis
+    return f"{_format_phrase(ways)}, {approval}" + ("" if basis == "direct" else f" ({basis})")
+
+
+def format_abilities(ways: Sequence[ToolPower]) -> str:
+    """Describe several abilities that need no approval, in one sentence."""
+    phrases: dict[str, list[str]] = {basis: [] for basis in _BASES}
+    for group in group_by_ability(ways) or [list(ways)]:
+        phrases[group[0].basis].append(_format_phrase(group))
+    forms = ("{}", "indirectly {}", "{} (assumed)")
+    parts = [form.format(", ".join(said)) for form, said in zip(forms, phrases.values(), strict=True) if said]
+    return f"{'; '.join(parts)}, without approval"
+
+
+def _format_phrase(ways: Sequence[ToolPower]) -> str:
+    power = ways[0].power
+    by_qualifier: defaultdict[str, list[ToolPower]] = defaultdict(list)
+    for way in ways:
+        by_qualifier[way.power.qualifier].append(way)
+    scopes = [
+        f"{words} {format_scope(_list_namespaces(group))}".strip() for words, group in by_qualifier.items()
+    ]
+    if power.ability in (Ability.WRITE, Ability.UNKNOWN) and (tools := _list_tools(ways)):
+        scopes.append(f"({format_names([name.replace(ANY, 'any tool') for name in tools])})")
+        return " ".join(filter(None, [_PHRASES[power.ability], *scopes]))
+    return f"{_PHRASES[power.ability]} {' and '.join(filter(None, scopes))}".strip()
+
+
+def format_path(ways: Sequence[ToolPower]) -> str:
+    """Describe one group of `group_by_path`, from the tools to the role, with files and lines."""
+    tool, power = ways[0]
+    names = format_names(["any tool" if name == ANY else name for name in _list_tools(ways)])
+    steps = [
+        tool.member and f"sub-agent {tool.member}",
+        f"{names} of {tool.origin}" if tool.server else tool.origin,
+        *power.via,
+    ]
+    return "; ".join([" → ".join(str(step) for step in steps if step), *sorted(power.assumptions)])
+
+
+def format_permissions(permissions: Permissions, namespace: str) -> list[str]:
+    """Return lines such as `get, list pods in namespace shop`. Writes and Secrets come first."""
+    scope = format_scope([namespace])
+    if (ANY, ANY, ANY, "") in permissions:
+        return [f"do everything {scope}"]
+    verbs_by_target: defaultdict[str, list[str]] = defaultdict(list)
+    for permission in sorted(
+        permissions, key=lambda found: (found.verb in _READS, found.resource != "secrets", found)
+    ):
+        verbs_by_target[permission.target].append(permission.verb.replace(ANY, "do everything with"))
+    targets_by_verbs: defaultdict[str, list[str]] = defaultdict(list)
+    for target, verbs in verbs_by_target.items():
+        targets_by_verbs[", ".join(verbs)].append(target)
+    return [f"{verbs} {', '.join(targets)} {scope}" for verbs, targets in targets_by_verbs.items()]
+
+
+def summarize_ability(ways: Sequence[ToolPower]) -> dict[str, Any]:
+    """Return the JSON keys that `show` and `diff` share, for a group of `group_by_ability`."""
+    tool, power = ways[0]
+    return {
+        "ability": power.ability.value,
+        "namespaces": _list_namespaces(ways),
+        "approval": tool.needs_approval,
+        "assumed": bool(power.assumptions),
+        "basis": ways[0].basis,
+        "tools": sorted(_list_tools(ways)),
+    }
+
+
+def _is_delegated(way: ToolPower, profile: Profile) -> bool:
+    """Return whether a sub-agent has an ability that the agent's own tools do not give as freely."""
+    for tool in profile.tools:
+        if tool.member or (tool.needs_approval and not way.tool.needs_approval):
+            continue
+        for power in tool.powers:
+            if power.ability is way.power.ability and power.namespace in (way.power.namespace, ANY):
+                return False
+    return True
+
+
+def describe_abilities(profile: Profile, *, has_paths: bool) -> list[dict[str, Any]]:
+    """Return an agent's `abilities`, as `kagent-render schema show` describes them.
+
+    Without `has_paths`, the entries have only the keys that the table needs.
+    """
+    abilities = []
+    for ways in group_by_ability(profile.list_tool_powers()):
+        entry = summarize_ability(ways)
+        if has_paths:
+            paths = group_by_path(ways)
+            entry |= {
+                "delegated": any(_is_delegated(found, profile) for found in ways if found.tool.member),
+                "summary": format_ability(ways),
+                "via": list(map(format_path, paths)),
+            }
+        abilities.append(entry)
+    return abilities

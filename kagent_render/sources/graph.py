@@ -1,0 +1,275 @@
+"""The graph of what agents depend on. It decides what is built, and what the review and `show` look at.
+
+A node is a Kubernetes object. An edge says that its target can change what its source does or who reaches it.
+`_EDGE_FINDERS` lists the kinds of edge. Edges are found on demand, because agents reach few of the objects.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from fnmatch import fnmatchcase
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields
+from kagent_render.sources.references import (
+    ANY,
+    Reference,
+    is_agent,
+    list_mentions,
+    list_provided,
+    list_references,
+    read_service_url,
+)
+from kagent_render.sources.routes import (
+    NamespacedName,
+    Route,
+    Routes,
+    is_proxy,
+    list_addresses,
+    matches_selector,
+    may_be_same,
+    pod_template,
+)
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+_SERVER_KINDS: Final = ("RemoteMCPServer", "MCPServer", "ToolServer")
+_CHART_SERVICE: Final = re.compile(r"(.*-)?kagent(-ui|-controller|-tools|-oauth2-proxy)?")
+_MAX_HOPS: Final = 6
+
+_Index = defaultdict[tuple[str, str], list[tuple[object, Document]]]
+"""Maps a kind and a name to objects, each with the namespace in which it has that name."""
+
+
+class ObjectGraph:
+    """The dependencies among some objects.
+
+    Attributes:
+        missing: Collects the references that `follow` met and that match no object.
+        dead_ends: Collects the Services at which the route to an MCP server ended without a workload.
+    """
+
+    def __init__(self, objects: Iterable[Document]) -> None:
+        self.objects = list(objects)
+        self.missing: set[Reference] = set()
+        self.dead_ends: set[NamespacedName] = set()
+        self._index: _Index = defaultdict(list)
+        self._resolved: dict[Reference, list[Document]] = {}
+        self._expanded: set[Document] = set()
+        for document in self.objects:
+            for kind, namespace, name in list_provided(document):
+                self._index[kind, str(name)].append((namespace, document))
+
+    @cached_property
+    def edges(self) -> nx.DiGraph:
+        """The edges that `follow` has found so far. Each has a `reason`, a key of `_EDGE_FINDERS`."""
+        import networkx as nx  # slow to import
+
+        return nx.DiGraph()
+
+    @cached_property
+    def routes(self) -> Routes:
+        """Traces requests through the objects."""
+        return Routes(self.objects)
+
+    def follow(self, start: Iterable[Document]) -> list[Document]:
+        """Return `start` and every object that it depends on, directly or indirectly."""
+        found = dict.fromkeys(start)
+        pending, attached = list(found), []
+        while pending:
+            document = pending.pop()
+            self._add_edges(document)
+            for target, edge in self.edges.adj[document].items():
+                # An Ingress is part of the path, but the issuer of its certificate is not.
+                if edge["reason"] == "is named by":
+                    attached.append(target)
+                elif target not in found:
+                    found[target] = None
+                    pending.append(target)
+        return list(found | dict.fromkeys(attached))
+
+    def _add_edges(self, document: Document) -> None:
+        if document not in self._expanded:
+            self._expanded.add(document)
+            self.edges.add_node(document)
+            for reason, find_targets in _EDGE_FINDERS.items():
+                for target in find_targets(self, document):
+                    self.edges.add_edge(document, target, reason=reason)
+
+    # Forwards: what an object names
+
+    def find(self, kind: str, namespace: str | None, name: str) -> list[Document]:
+        """Return every copy of an object, and the objects that create it or grant roles to it."""
+        return _look_up(self._index, kind, namespace, name)
+
+    def list_names(self, kind: str) -> list[str]:
+        """Return the names under which `find` has objects of a kind, in any namespace."""
+        return [name for indexed_kind, name in self._index if indexed_kind == kind and name != ANY]
+
+    def resolve(self, reference: Reference) -> list[Document]:
+        """Return the objects that a reference may point to. Callers must not modify the result."""
+        if reference not in self._resolved:
+            found = self.find(reference.kind, reference.namespace, reference.name)
+            if not found:
+                self.missing.add(reference)
+            if reference.kind == "ServiceAccount":
+                found += self.find("all accounts", reference.namespace, ANY)
+                found += self.find_mentions(reference.kind, reference.namespace, reference.name)
+            elif reference.kind == "Service" and reference.is_compiled:
+                # kagent 0.x takes it as an MCP server.
+                found += self._visit(self.routes.trace(reference.name, reference.namespace or ""))
+            elif reference.name == "kagent-tool-server" and not found:
+                # kagent's chart was not built, but Git may still grant roles to its tool server.
+                found = self.resolve(Reference("ServiceAccount", reference.namespace, "kagent-tools"))
+            self._resolved[reference] = found
+        return self._resolved[reference]
+
+    def list_referenced(self, document: Document) -> list[Document]:
+        """Return the objects that an object refers to by name."""
+        return [target for reference in list_references(document) for target in self.resolve(reference)]
+
+    def route(self, document: Document) -> list[Document]:
+        """Return the objects that get the requests for an MCP server or a model, or those of a shell."""
+        if not is_primary(document):
+            return []
+        if document.ref.kind in _SERVER_KINDS:
+            return self._visit(self.routes.trace_server(document))[1:]
+        objects, namespace = [], document.ref.namespace or ""
+        hosts = list(get_list(document.value, "spec", "sandbox", "network", "allowedDomains"))
+        hosts += (get_field(entry, "origin") for entry in get_list(document.value, "spec", "destinations"))
+        for host in hosts:
+            for url in self.expand_host(str(host)):
+                route = self.routes.trace(url, namespace)
+                # `github.com` looks like a Service, and must not start a search for its chart.
+                objects += self._visit(route) if route.objects or ".svc" in url else ()
+        for at, url in walk_fields(document.value) if document.ref.kind == "ModelConfig" else ():
+            if at[0] == "spec" and "://" in url:
+                objects += (hop for hop in self.routes.trace(url, namespace).objects if not pod_template(hop))
+        return objects
+
+    def expand_host(self, pattern: str) -> list[str]:
+        """Return an allowed host or, for a wildcard, the Services that it admits and that may serve tools."""
+        if ANY not in pattern:
+            return [pattern]
+        hosts, pattern = [], re.sub(r"^\w+://|:\d+$", "", pattern)
+        for service in self.routes.find("", "Service"):
+            host = f"{service.ref.name}.{service.ref.namespace}"
+            spellings = (host, f"{host}.svc", f"{host}.svc.cluster.local")
+            if any(fnmatchcase(spelling, pattern) for spelling in spellings):
+                route = self.routes.trace_server(service)
+                if re.search("mcp|tools", repr([pod_template(hop) for hop in route.objects])):
+                    hosts.append(f"{host}.svc")
+        return hosts
+
+    def _visit(self, route: Route) -> list[Document]:
+        self.dead_ends.update(route.dead_ends)
+        objects = list(route.objects)
+        # Charts usually give a Service and its Pods' account the same name.
+        for namespace, name in route.dead_ends:
+            objects += self.resolve(Reference("ServiceAccount", namespace, name))
+        return objects
+
+    # Backwards: what names an object
+
+    def find_mentions(self, kind: str, namespace: str | None, name: str) -> list[Document]:
+        """Return the routes, proxies and unknown objects that name an account, Service or backend."""
+        return list(dict.fromkeys(_look_up(self._mentions, kind, namespace, name)))
+
+    @cached_property
+    def _mentions(self) -> _Index:
+        index: _Index = defaultdict(list)
+        for document in self.objects:
+            references = list(list_mentions(document))
+            for part in self.routes.list_configuration(document) if is_proxy(document) else ():
+                for url in list_addresses(part):
+                    references += read_service_url(url, document.ref.namespace)
+            if alias := get_field(document.value, "spec", "externalName"):
+                references += read_service_url(str(alias), document.ref.namespace)
+            for reference in references:
+                index[reference.kind, reference.name].append((reference.namespace, document))
+        return index
+
+    def list_chart_services(self) -> list[NamespacedName]:
+        """Return the Services of kagent's chart that Git defines or names, even if no chart was built."""
+        services = set()
+        for (kind, name), entries in (*self._index.items(), *self._mentions.items()):
+            if kind == "Service" and _CHART_SERVICE.fullmatch(name):
+                services.update((str(namespace or ""), name) for namespace, _ in entries)
+        return sorted(services)
+
+    def list_ways_in(self, namespace: str, name: str) -> Iterator[tuple[Document, ...]]:
+        """Yield each chain of objects that passes requests to a Service, starting with the nearest.
+
+        Every prefix of a chain is yielded too. The Service need not be in the graph.
+        """
+        nearest = self.find_mentions("Service", namespace, name)
+        for service in self.routes.find(namespace, "Service", name):
+            nearest.append(service)
+            # A second Service can select the same Pods.
+            for workload, _ in self.routes.trace_server(service).accounts_by_workload[:1]:
+                nearest += self.list_services(workload)
+        chains: list[tuple[Document, ...]] = [(document,) for document in dict.fromkeys(nearest)]
+        for chain in chains:
+            yield chain
+            ref = chain[-1].ref
+            callers = self.find_mentions(ref.kind, ref.namespace, ref.name or "")
+            for caller in (*callers, *self.list_services(chain[-1])):
+                if caller not in (*chain, *nearest) and len(chain) < _MAX_HOPS:
+                    chains.append((*chain, caller))
+
+    def list_services(self, workload: Document) -> Iterator[Document]:
+        """Yield the Services that select the Pods of a workload or an agent."""
+        pod = _describe_pods(workload)
+        for service in self.routes.find(workload.ref.namespace or "", "Service") if pod else ():
+            selector = get_field(service.value, "spec", "selector")
+            if selector and matches_selector({"matchLabels": selector}, pod):
+                yield service
+
+    def list_guards(self, document: Document) -> list[Document]:
+        """Return the policies and middleware that act on the requests that pass through an object."""
+        guards = []
+        for hop in (document, *self.routes.list_gateways(document)):
+            guards += self.routes.list_policies(hop, hop.ref.namespace or "")
+        for at, name in walk_fields(document.value.get("spec"), ("spec",)):
+            if at[-1] == "name" and ("extensionRef" in at or "middlewares" in at):
+                reference = get_field(document.value, *at[:-1])
+                namespace = reference.get("namespace") or document.ref.namespace
+                guards += self.find(str(reference.get("kind") or "Middleware"), namespace, name)
+        return guards
+
+    def list_attached(self, document: Document) -> Iterator[Document]:
+        """Yield the ways in to a Service, a server or an agent, and the NetworkPolicies for its Pods."""
+        namespace, pod = document.ref.namespace or "", _describe_pods(document)
+        if document.ref.kind in ("Service", "MCPServer") or is_agent(document):
+            for chain in self.list_ways_in(namespace, document.ref.name or ""):
+                yield from (chain[-1], *self.list_guards(chain[-1]))
+        for policy in self.routes.find(namespace, "network policy") if pod else ():
+            spec = policy.value.get("spec")
+            if matches_selector(get_field(spec, "podSelector") or get_field(spec, "endpointSelector"), pod):
+                yield policy
+
+
+_EDGE_FINDERS: Final[Mapping[str, Callable[[ObjectGraph, Document], Iterable[Document]]]] = {
+    # If several apply to one edge, the last is its reason.
+    "is named by": ObjectGraph.list_attached,
+    "sends requests to": ObjectGraph.route,
+    "refers to": ObjectGraph.list_referenced,
+}
+
+
+def _look_up(index: _Index, kind: str, namespace: str | None, name: str) -> list[Document]:
+    return [document for scope, document in index.get((kind, name), ()) if may_be_same(scope, namespace)]
+
+
+def _describe_pods(document: Document) -> Mapping[str, object]:
+    """Return a Pod template for selectors to match, including the one that kagent 0.x makes for an agent."""
+    if (document.ref.group, document.ref.kind) != ("kagent.dev", "Agent"):
+        return pod_template(document)
+    name = document.ref.name
+    labels = {"app": "kagent", "kagent": name, "app.kubernetes.io/name": name}
+    return {"metadata": {"labels": {**labels, "app.kubernetes.io/managed-by": "kagent"}}}
