@@ -1,4 +1,4 @@
-"""List the changed files that the review could not read. Each of them fails the gate."""
+"""List the changed files that the review could not read. Each of them fails `--fail-on widening`."""
 
 from __future__ import annotations
 
@@ -43,12 +43,15 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
 def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
     """Yield the gaps that may now deploy something else. An untouched gap must not fail every review."""
     old, new = base.view.gaps, head.view.gaps
+    old_grants = {digest for gap in old for digest in gap.grants}
     new_paths = {gap.path for gap in new}
     vanished = [gap for gap in old if gap.path not in new_paths]
     for gap in new:
         # A gap may move to another file, but staging's content says nothing about production's.
         in_same_file = [earlier for earlier in old if earlier.path == gap.path]
-        if all(earlier.content != gap.content for earlier in in_same_file or vanished):
+        if gap.grants - old_grants or all(
+            earlier.content != gap.content for earlier in in_same_file or vanished
+        ):
             # The cause may be a deleted file, which only the old gap lists.
             old_inputs = [earlier.inputs for earlier in in_same_file if earlier.message == gap.message]
             yield replace(gap, inputs=gap.inputs.union(*old_inputs))

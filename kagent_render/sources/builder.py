@@ -351,7 +351,13 @@ class Builder:
             for other in others:
                 if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
                     result.inputs.update(other.plan.inputs)
-                    documents = self._read_objects(other, None, _Result("", set()))
+                    try:
+                        documents = self._read_objects(other, None, _Result("", set()))
+                    except BuildError:
+                        # The inventory reports that build on its own. A lock must not guess its variables.
+                        if self._finder.for_inventory:
+                            continue
+                        raise
                     yield from (
                         (closeness(other.path), document) for document in documents if matches(document)
                     )

@@ -13,7 +13,9 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cache, cached_property
 from typing import Final
 
@@ -103,16 +105,16 @@ class Inventory:
         for source in self.sources:
             if source.matters:
                 relevant |= source.inputs
-                gaps += source.gaps
-        finder = UnreadFinder(self.checkout, self.unread, relevant)
+                gaps += source.list_gaps(self._reached)
+        finder = UnreadFinder(self.checkout, self.unread, relevant, self._reached)
         gaps += map(finder.check_file, self.unread)
         gaps += map(finder.check_skipped, self.unreadable.values())
         # Any other object may be the input of a controller that creates agents, such as an ApplicationSet.
         understood = self._reached | {source.definition for source in self.sources}
-        for document in self.context.owners:
-            if document not in understood:
-                gaps.append(finder.check_object(document))
-        return [gap for gap in gaps if gap]
+        for document, owners in self.context.owners.items():
+            if document not in understood and (gap := finder.check_object(document, self.context.owners)):
+                gaps += [replace(gap, source=owner) for owner in owners]
+        return list(_number_copies(filter(None, gaps)))
 
     @cached_property
     def unread(self) -> list[str]:
@@ -314,6 +316,17 @@ class Inventory:
                     neighbors.append(source.label)
             # A namespace can have dozens of releases, so its others are tried only if no name fits.
             yield from named or neighbors
+
+
+def _number_copies(gaps: Iterable[Gap]) -> Iterator[Gap]:
+    """Give each copy of a loose file its own grants, so that staging's values do not excuse production's."""
+    copies: Counter[str] = Counter()
+    for gap in gaps:
+        if gap.source is None or gap.source.chain[0].is_plain:
+            copies.update(gap.grants)
+            yield replace(gap, grants=frozenset(digest + "+" * (copies[digest] - 1) for digest in gap.grants))
+        else:
+            yield gap
 
 
 def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:

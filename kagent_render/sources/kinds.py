@@ -38,6 +38,7 @@ from kagent_render.sources.references import ObjectGraph, is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import list_variables
+from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -57,6 +58,12 @@ _FIELDS_WITHOUT_EDITS: Final = (
 _RENAMES: Final = re.compile(rb"(?i)nameprefix|namesuffix|generator|replacements|/metadata/name|name:.*\$\{")
 # Signs that a template may print other objects with other values.
 _CONDITION: Final = re.compile(rb"\{\{-?\s*(if|with|range|define|block)\b|ternary")
+# Signs that a chart's values describe an agent, or attach something to one.
+_AGENT_VALUES: Final = re.compile(
+    r"'(systemMessage|toolNames|modelConfig(Ref|Name)?|a2aConfig|remoteM(CP|cp)Servers?|kagent)':"
+    r"|kagent\.dev/v\d|kagent-tool-server"
+)
+_CLUSTER_STATE: Final = re.compile(rb"\blookup\b|\.Capabilities|\.Release\.(Is|Revision)")
 _READ_THE_DIFF: Final = "read the diff, and check what it does to agents"
 
 
@@ -70,6 +77,11 @@ class Gap:
         content: Everything that decides what it deploys. If this is equal in two versions, the gap is
             unchanged. It may contain secrets, so it is only ever compared.
         restricts: Whether deleting it can add access, as deleting a values file restores a chart's defaults.
+        grants: A digest of each part that defines agents, installs or configures kagent, or names an account
+            on an agent's path (see `units.py`). A new digest fails `--fail-on risk`. It is empty if the gap
+            only mentions kagent. Digests may depend on secrets, so they are only ever compared.
+        source: The source that has the gap, or None for a file that no source reads.
+        line: The line of `path` at which it starts.
     """
 
     path: str
@@ -79,6 +91,9 @@ class Gap:
     inputs: frozenset[str]
     content: object = field(repr=False)
     restricts: bool = False
+    grants: frozenset[str] = field(default=frozenset(), repr=False)
+    source: Source | None = field(default=None, repr=False, compare=False)
+    line: int = 1
 
 
 @dataclass
@@ -199,6 +214,10 @@ class Source:
         """Return whether the source may define an agent, or something that an agent refers to."""
         return not needs.reached.isdisjoint(self.objects)
 
+    def list_gaps(self, _reached: set[Document], /) -> list[Gap]:
+        """Return `gaps` with their final grants, given all the objects that agents depend on."""
+        return self.gaps
+
     def guess_secrets(self, _graph: ObjectGraph, /) -> Iterator[Document]:
         """Yield the Secrets, and the objects that create them, that agents hidden in `gaps` may use."""
         return iter(())
@@ -232,9 +251,13 @@ class Source:
         return [self.checkout.peek(path) for path in sorted(self.inputs)]
 
     def _add_gap(
-        self, error: Diagnostic | tuple[str, str], content: object, inputs: Iterable[str] = ()
+        self,
+        error: Diagnostic | tuple[str, str],
+        content: object,
+        inputs: Iterable[str],
+        units: Iterable[object] = (),
     ) -> None:
-        """Record a gap for a build error, or for a message and remedy."""
+        """Record a gap for a build error, or for a message and remedy. `units` become its grants."""
         if isinstance(error, tuple):
             error = Diagnostic(Reason.BUILD_UNSUPPORTED, error[0], hint=error[1])
         files = {self.path, *(inputs or self.inputs)}
@@ -246,6 +269,9 @@ class Source:
                 error.hint or _READ_THE_DIFF,
                 frozenset(files),
                 content,
+                grants=digest_units(units),
+                source=self,
+                line=self.definition.position(("kind",)).line if self.definition else 1,
             )
         )
 
@@ -300,6 +326,7 @@ class KustomizeSource(Source):
         )
         super().__init__(context, label or ".", candidate.path, parent, definition)
         self.candidate = candidate
+        self._failure: Gap | None = None
         self._options = candidate.deployer.options if candidate.deployer else {}
         self.identity = (
             self.label,
@@ -421,10 +448,49 @@ class KustomizeSource(Source):
             self._add_gap(
                 problems[0], [self._text, variables, self._options], {*self.inputs, *entry.variable_files}
             )
+            self._failure = self.gaps[-1]
             # An object whose kind is a variable could be an agent, even if nothing mentions kagent.
             self.matters |= problems[0].reason is Reason.VARIABLE_UNRESOLVED and self.is_built
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
+
+    def list_gaps(self, reached: set[Document], /) -> list[Gap]:
+        """See `Source`. A failed build grants the related objects as they are written, and its edits."""
+        if self._failure is None:
+            return self.gaps
+        plan = self.candidate.plan
+        units: list[object] = []
+        built = {
+            document.path
+            for document, owners in self.context.owners.items()
+            if any(owner.is_built for owner in owners)
+        }
+        for document in reached.intersection(self.objects):
+            units.append([document.ref.kind, document.ref.name])
+            # If another source builds the file, its edits are reviewed there.
+            if document.path not in built:
+                units.append(document.value)
+        has_agents = any(
+            self.context.finder.has_agents(inner.plan)
+            for inner in self.context.finder.descend(self.candidate)
+        )
+        if self.is_built:
+            # The build hides what one object is, so it could be an agent.
+            units = [self.checkout.peek(path) for path in self._failure.inputs]
+        elif units or has_agents:
+            variables = [
+                get_field(document.value, "data", name)
+                for path in sorted(self._failure.inputs - self.inputs)
+                for document in self.checkout.documents(path)
+                for name in sorted(self.list_variables())
+            ]
+            edits = [
+                self._list_edits(path)[0]
+                for path in sorted({document.path for document in reached} & plan.resources)
+            ]
+            options = {**self._options, "path": None}
+            units += [options, list(filter(None, variables)), *edits] if self.objects else [options]
+        return [replace(self._failure, grants=digest_units(units)), *self.gaps[1:]]
 
     def _add_other_repository(self) -> None:
         reference = self._options.get("sourceRef")
@@ -434,7 +500,12 @@ class KustomizeSource(Source):
         content = [self._options, [source.value.get("spec") for source in sources]]
         if self._is_foreign or not self.checkout.files(posixpath.dirname(self.candidate.plan.path)):
             error = "this deploys a path that is not in this repository", "review the repository that has it"
-            self._add_gap(error, content, [source.path for source in sources])
+            urls = [get_field(source.value, "spec", "url") for source in sources]
+            address = repr([self._options.get("path"), self._options.get("repoURL"), urls])
+            is_related = _names_agents(address) or _AGENT_VALUES.search(repr(content))
+            self._add_gap(
+                error, content, [source.path for source in sources], [content] if is_related else []
+            )
 
     def _add_dropped(self, error: Diagnostic, dropped: DroppedEntry) -> None:
         """Record a gap for a remote base, plugin or chart that kustomize ran without."""
@@ -443,6 +514,16 @@ class KustomizeSource(Source):
         edits, edit_files = self._list_edits(dropped.owner.path)
         inputs = [dropped.owner.path, *files, *edit_files]
         owner_text = b"\n".join([dropped.owner.path.encode(), *map(self.checkout.peek, dropped.owner.inputs)])
+        has_agents = self.context.finder.has_agents(dropped.owner)
+        without_version = re.sub(r"[\d.]+", "", str(dropped.value))
+        units: list[object] = []
+        # A remote component or a transformer can rewrite the agents beside it.
+        if _names_agents(str(dropped.value)) or (
+            has_agents and dropped.key not in (*_FIELDS_WITHOUT_EDITS, "generators", "helmcharts")
+        ):
+            units = [edits] if dropped.key == "helmcharts" else [[content, edits]]
+        elif has_agents and dropped.key != "helmcharts":
+            units = [without_version]
         if dropped.key == "helmcharts":
             # The chart is a source of its own, but kustomize would go on to edit its objects.
             if edits:
@@ -450,12 +531,13 @@ class KustomizeSource(Source):
                     ("kustomize's edits to the objects of `helmCharts` are not built", _READ_THE_DIFF),
                     edits,
                     inputs,
+                    units,
                 )
         elif dropped.owner is self.candidate.plan or mentions_kagent(owner_text):
-            self._add_gap(error, [content, edits], inputs)
+            self._add_gap(error, [content, edits], inputs, units)
         elif any(map(is_agent, self.objects)):
             # Another application in the same build: adding a remote base counts, but upgrading it does not.
-            self._add_gap(error, [dropped.owner.path, re.sub(r"[\d.]+", "", str(dropped.value))], inputs)
+            self._add_gap(error, [dropped.owner.path, without_version], inputs, units)
 
     def _list_edits(self, owner: str) -> tuple[list[object], list[str]]:
         """Return the patches and other edits that apply to the objects of `owner`, and their files."""
@@ -469,6 +551,12 @@ class KustomizeSource(Source):
                     if value and key not in _FIELDS_WITHOUT_EDITS:
                         edits += [key, value, *self._read_named(posixpath.dirname(path), value)]
         return edits, [*plan.patches, *plan.rewritten]
+
+
+def _names_agents(address: str) -> bool:
+    """Return whether the name or address of a chart or directory suggests agents or their tools."""
+    words = split_words(address)
+    return "crds" not in words and not words.isdisjoint(("kagent", "agents", "kmcp", "mcp"))
 
 
 def find_releases(context: Context, definition: Document, parent: Source | None) -> list[HelmSource]:
@@ -487,6 +575,11 @@ def find_releases(context: Context, definition: Document, parent: Source | None)
         names = ", ".join(dict.fromkeys(filter(None, (release.name, release.chart_name))))
         sources.append(HelmSource(context, f"{definition.path} ({names})", release, parent, definition))
     return sources
+
+
+def _identify_chart(repository: object, name: object, version: object) -> str:
+    """Return a chart's address, however it is divided into a repository and a name."""
+    return f"{str(repository).removeprefix('oci://').rstrip('/')}/{name} {str(version).removeprefix('v')}"
 
 
 class HelmSource(Source):
@@ -603,8 +696,41 @@ class HelmSource(Source):
             return True
         if isinstance(self.release.chart, RemoteChart):
             is_listed = self.definition is None
-            return is_listed or is_kagent_chart(self.release.chart.name)
+            return is_listed or self._deploys_agents
         return mentions_kagent(self._text)
+
+    @cached_property
+    def _deploys_agents(self) -> bool:
+        """Whether the chart's name, values or templates show that it installs kagent or defines agents."""
+        release = self.release
+        if is_kagent_chart(release.chart_name) or _AGENT_VALUES.search(repr([self._values, release.flags])):
+            return True
+        if self.is_remote:
+            # Monitoring and CI have agents too, so that word counts only together with kagent's name.
+            words = split_words(release.chart_name)
+            context = repr([release.chart, release.namespace]).encode()
+            return (
+                "crds" not in words
+                and bool(words & {"agent", "agents", "kagent"})
+                and mentions_kagent(context)
+            )
+        return any(
+            mentions_compiled_version(repr(normalize(data)).encode())
+            for data in self._read_inputs()
+            if mentions_kagent(data)
+        )
+
+    def list_gaps(self, reached: set[Document], /) -> list[Gap]:
+        """See `Source`. A release that only mentions kagent, or shares a namespace, grants nothing."""
+        names = [self.release.chart_name, *(dependency.get("name") for dependency, _ in self._build.missing)]
+        if (
+            self._deploys_agents
+            or not reached.isdisjoint(self.objects)
+            or any(_names_agents(str(name)) for name in names)
+            or any(self.may_name(name) for _, name in self.context.graph.dead_ends)
+        ):
+            return self.gaps
+        return [replace(gap, grants=frozenset()) for gap in self.gaps]
 
     def guess_secrets(self, graph: ObjectGraph, /) -> Iterator[Document]:
         """See `Source`."""
@@ -628,7 +754,11 @@ class HelmSource(Source):
                 "this release takes values from a Secret, or from outside Git",
                 "keep only credentials there",
             )
-            self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)])
+            # A value that can only be a credential may be rotated.
+            is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
+            unit = [reference, None if is_credential else secrets]
+            self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit])
+        installation = [release.name, release.namespace, release.flags, release.post_renderers]
         # If the output is unknown or uncertain, a change to any of these changes the gap.
         everything = [
             release.chart,
@@ -642,10 +772,15 @@ class HelmSource(Source):
             specs = [
                 document.value.get("spec") for document in (self.definition, *release.objects) if document
             ]
+            chart: object = sorted(digest_units(map(self.checkout.peek, self._chart_files)))
+            if isinstance(release.chart, RemoteChart):
+                chart = _identify_chart(release.chart.repository, release.chart.name, release.chart.version)
+            is_complete = not release.problem and getattr(release.chart, "repository", True)
             self._add_gap(
                 failure.diagnostics[0],
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
+                [[chart, installation, list(filter(None, self._values)), None if is_complete else specs]],
             )
             return
         self.is_built = True
@@ -655,15 +790,24 @@ class HelmSource(Source):
             for condition in str(dependency.get("condition") or "").split(","):
                 fields.append(condition.strip().split("."))
             values = [get_field(layer, *keys) for layer in self._values for keys in fields]
+            chart = _identify_chart(dependency["repository"], dependency.get("name"), dependency["version"])
+            is_related = _names_agents(chart) or _AGENT_VALUES.search(repr(values)) or not self.objects
             self._add_gap(
                 problem,
                 [dependency, options, values],
                 (path for path in inputs if "/templates/" not in f"/{path}"),
+                [[chart, installation, values]] if is_related else [],
             )
         self._add_cluster_gaps(everything, inputs)
 
     def _read_code(self, paths: Iterable[str]) -> list[object]:
         return [without_prompt_text(self.checkout.peek(path)) for path in paths]
+
+    def _may_grant(self, template: str) -> bool:
+        """Return whether a template may print kagent's objects, roles, or objects of any kind."""
+        text = self.checkout.peek(template)
+        kinds = re.findall(rb"(?m)^kind: *(.*)", text)
+        return mentions_compiled_version(text) or not kinds or bool(re.search(rb"Role|\{\{", b"".join(kinds)))
 
     def _add_cluster_gaps(self, everything: object, inputs: set[str]) -> None:
         """Record the ways in which the deployer's build could print objects that ours did not."""
@@ -671,14 +815,27 @@ class HelmSource(Source):
         templates = [path for path in templates if not path.endswith("NOTES.txt")]
         if not is_cluster_independent(map(self.checkout.peek, templates)):
             message = "the chart may render differently in the cluster, for example through `lookup` or `tpl`"
-            self._add_gap((message, _READ_THE_DIFF), everything, inputs)
+            helpers = [self.checkout.peek(path) for path in templates if "/_" in path]
+            units: list[object] = []
+            for path in filter(self._may_grant, templates):
+                text = self.checkout.peek(path)
+                if not is_cluster_independent([text, *helpers]):
+                    # Values may feed a branch that only the cluster takes.
+                    units.append(
+                        [
+                            self._read_code([path]),
+                            helpers,
+                            self._values if _CLUSTER_STATE.search(text) else None,
+                        ]
+                    )
+            self._add_gap((message, _READ_THE_DIFF), everything, inputs, units)
         # Many remote charts run values as templates.
         strings = [*walk_strings(self._values), *self.release.flags]
         if code := [
             text for text in strings if re.search(r"(?s)\{\{.*\b(if|with|range|lookup|ternary)\b", text)
         ]:
             self._add_gap(
-                ("a value is a template that may depend on the cluster", _READ_THE_DIFF), code, inputs
+                ("a value is a template that may depend on the cluster", _READ_THE_DIFF), code, inputs, code
             )
         # We cannot check the templates in an archive, or tell whether the deployer uses a file that we
         # skipped.
@@ -699,7 +856,12 @@ class HelmSource(Source):
             remedy = (
                 "list the chart with its `release` and `values` in `spec.entrypoints` of kagent-render.yaml"
             )
-            self._add_gap((message, remedy), self._read_code(conditional), conditional)
+            self._add_gap(
+                (message, remedy),
+                self._read_code(conditional),
+                conditional,
+                self._read_code(filter(self._may_grant, conditional)),
+            )
 
     def digest_secret(self, secret: Document) -> str:
         """See `Source`."""

@@ -27,7 +27,7 @@ from kagent_render.sources.parsing import mentions_agent
 FindObjects = Callable[[str, str | None, str], Sequence[Document]]
 """Returns the copies of the object with a kind, namespace and name, starting with the most likely one."""
 
-_KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools)?/?")
+_KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools|-enterprise)?/?")
 _ARGOCD_OPTIONS: Final = (
     *("releaseName", "namespace", "valueFiles", "values", "valuesObject", "parameters"),
     *("ignoreMissingValueFiles", "kubeVersion", "apiVersions"),
@@ -116,7 +116,7 @@ class Release:
 
 
 def is_kagent_chart(name: str) -> bool:
-    """Return whether a chart's name, path or URL is that of kagent or kagent-tools."""
+    """Return whether a chart's name, path or URL is that of kagent, kagent-tools or kagent-enterprise."""
     return bool(_KAGENT_CHART.fullmatch(name))
 
 

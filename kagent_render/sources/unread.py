@@ -1,6 +1,6 @@
 """Find what may deploy agents by means that the renderer does not run, such as Terraform.
 
-Each finding is a `Gap`, so a change to it fails the gate. All paths are relative to the repository.
+Each finding is a `Gap`, so a change to it is widening. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import SkippedEntry, SkipReason
-from kagent_render.manifests.objects import get_field, is_primary, walk_fields, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths
+from kagent_render.sources.built import split_stream
+from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths, resolve_path
 from kagent_render.sources.kinds import Gap
 from kagent_render.sources.parsing import (
     find_opaque_content,
@@ -30,7 +31,17 @@ from kagent_render.sources.parsing import (
     mentions_kagent,
     parse_values,
 )
+from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import is_kagent_chart
+from kagent_render.sources.units import (
+    Unit,
+    digest_units,
+    normalize,
+    split_code,
+    split_commands,
+    split_statements,
+    strip_comments,
+)
 
 _PROGRAMS: Final = {
     "Terraform": re.compile(r"\.(tf|tofu|tfvars|hcl|tftpl)(\.json)?$"),
@@ -46,11 +57,38 @@ _HELM_COMMAND: Final = re.compile(rb"(?i)\bhelm[)}]? +(?:\S+ +){0,4}?(?:install|
 _CHART_VALUES: Final = re.compile(r"kagent|kagent-tools|kmcp|(k8s|helm|istio|kgateway|promql)-agent")
 _ESCAPED_IMPORT: Final = re.compile(rb"""\bimport(str|bin)?\s*["'][^"'\n]*\\""")
 _FILE_NAME: Final = re.compile(rb"[\w./-]+")
+_TERRAFORM: Final = (".tf", ".tofu", ".tfvars")
+# The types of Terraform resource that put objects into a cluster, and those that give an account its rights.
+_DEPLOYING_TYPE: Final = re.compile(
+    r"helm|manifest|argocd|kustomiz|null_resource|terraform_data|deployment|ingress"
+)
+_IDENTITY_TYPE: Final = re.compile(r"iam|role|identity|service_account")
+_ACCOUNT: Final = re.compile(r"(?i)service.?account|svc\.id\.goog|/sa/")
+_KAGENT_ACCOUNT: Final = re.compile(r"(?i)(service.?accounts?(_name)?\W{1,8}|svc\.id\.goog\[|/ns/)kagent\b")
+_INSTALLS_KAGENT: Final = re.compile(r"(?i)chart\w*\W+[\w./:-]*kagent(?!-crds)|kagent-dev/\w+/helm")
+_CHANGES_KAGENT: Final = re.compile(
+    r"\bkagent (install|deploy)\b|\bkubectl .*\bpatch (agent|modelconfig|(remote)?mcpserver)"
+)
+_GRANTING_COMMAND: Final = re.compile(r"(?i)rolebinding|\biam|identity|annotate")
+_MESSAGE: Final = re.compile(r"@?(echo|printf|log\w*|info|warn)\b[^|&;>]*")
+_CONTEXT: Final = re.compile(r"(?i)(context|cluster_?name) ?[:?]?[ =] ?\S+")
+_ASSIGNMENT: Final = re.compile(
+    r"^(?:(?:export|local|readonly|for) )?(\w+)(?: ?[:?+]?=|: | in )|> ?(?:\S*/)?[${]*(?!null)([\w.-]+)"
+)
+_VARIABLE: Final = re.compile(
+    r"\b(?:var|local|data\.\w+)\.[\w-]+|(?:(?<=\$)|(?<=\$[{(])|(?<=env\.)|(?<=\{\.))\w+|[\w.-]+\.(?:ya?ml|json)"
+)
+_REFERENCE: Final = re.compile(r"\b(?:data\.)?[a-z]+_\w+\.[\w-]+")
+_PATH: Final = re.compile(r"(?<![\w./${}-])[\w./${}-]+\.\w+")
+_SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecutter\.")
 
 _LIST_THE_CHART: Final = (
     "read the diff; to have it built, list the chart and its values in `spec.entrypoints`"
 )
 _USE_MANIFESTS: Final = "read the diff, or exclude the file in `spec.sources` if it deploys no agent"
+
+Definitions = dict[tuple[str, str], list[Unit]]
+"""The statements that define a name, by their directory and that name."""
 
 
 class UnreadFinder:
@@ -60,9 +98,18 @@ class UnreadFinder:
         checkout: The repository.
         unread: The files that no build reads and that are not plain manifests.
         relevant: The files that agents and their dependencies are built from.
+        reached: The objects that agents depend on.
     """
 
-    def __init__(self, checkout: Checkout, unread: Sequence[str], relevant: Collection[str]) -> None:
+    def __init__(
+        self,
+        checkout: Checkout,
+        unread: Sequence[str],
+        relevant: Collection[str],
+        reached: Collection[Document],
+    ) -> None:
+        self._agent_files = {document.path for document in reached}
+        self._accounts = set(_list_accounts(reached))
         self._checkout = checkout
         self._unread = unread
         self._relevant = relevant
@@ -73,6 +120,18 @@ class UnreadFinder:
 
     def check_file(self, path: str) -> Gap | None:
         """Return a gap if an unread file may define or configure an agent."""
+        gap = self._check_file(path)
+        # A scaffolding template deploys nothing. What it generates is reviewed when that is committed.
+        if (
+            gap
+            and _SCAFFOLD.search(self._read_text(path))
+            and path not in self._relevant
+            and not _SCRIPT.search(path)
+        ):
+            return replace(gap, grants=frozenset())
+        return gap
+
+    def _check_file(self, path: str) -> Gap | None:
         for program, pattern in _PROGRAMS.items():
             if pattern.search(path):
                 return self._check_program(path, program)
@@ -82,21 +141,34 @@ class UnreadFinder:
         # We cannot search such a file for "kagent", so only its location says whether it matters.
         if problem := find_opaque_content(data):
             is_near = path in self._relevant or posixpath.dirname(path) in self._directories
-            return self._gap(path, f"this file {problem}", _USE_MANIFESTS) if is_near else None
+            units = [data] if mentions_kagent(path.encode()) and "secret" not in path else []
+            return self._gap(path, f"this file {problem}", _USE_MANIFESTS, units=units) if is_near else None
         if (
             all(line.lstrip().startswith(b"#") or line.strip() in (b"", b"---") for line in data.splitlines())
             and data.isascii()
             and path.endswith(MANIFEST_SUFFIXES)
         ):
             return None  # The file is commented out. Beyond ASCII, YAML has other line breaks.
-        if commands := [command for command in _HELM_COMMAND.findall(data) if mentions_kagent(command)]:
-            return self._check_script(path, commands)
+        if (_SCRIPT.search(path) or _HELM_COMMAND.search(data)) and (gap := self._check_script(path)):
+            return gap
         # A script or template can apply manifests itself. Dropping NUL bytes finds them in UTF-16 too.
         if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):
             unbuilt = self._gap(path, "this file has kagent objects that nothing builds", _USE_MANIFESTS)
-            return self._check_syntax(path) or unbuilt
-        if self._is_kagent_values(path):
-            gap = self._gap(path, "nothing in the repository builds this file", _LIST_THE_CHART)
+            return replace(
+                self._check_syntax(path) or unbuilt, grants=digest_units(self._list_documents(path))
+            )
+        is_values = self._is_kagent_values(path)
+        if is_values or (
+            "values" in path.lower()
+            and not path.startswith(".")
+            and mentions_kagent(f"{path} {self._read_text(path)}".encode())
+        ):
+            gap = self._gap(
+                path,
+                "nothing in the repository builds this file",
+                _LIST_THE_CHART,
+                units=[data] if is_values else [],
+            )
             return replace(gap, content=parse_values(data), restricts=True)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
         is_invalid = (
@@ -105,10 +177,23 @@ class UnreadFinder:
         if (
             is_invalid
             and re.search(rb"(?m)^[^#\n]*kind", data)
-            and (path in self._relevant or mentions_kagent(data))
+            and (path in self._relevant or mentions_kagent(data) or self._list_documents(path))
         ):
-            return self._gap(path, "this manifest is not valid YAML", _USE_MANIFESTS)
+            return self._gap(
+                path, "this manifest is not valid YAML", _USE_MANIFESTS, units=self._list_documents(path)
+            )
         return None
+
+    def _is_related(self, text: str) -> bool:
+        """Return whether a text without comments has kagent's objects or chart, or an account on a path."""
+        if mentions_compiled_version(text.encode(errors="replace")) or _INSTALLS_KAGENT.search(text):
+            return True
+        words = set(re.findall(r"[\w-]+", text)) if _ACCOUNT.search(text) else set()
+        return bool(_KAGENT_ACCOUNT.search(text)) or any(account <= words for account in self._accounts)
+
+    def _list_documents(self, path: str) -> list[bytes]:
+        """Return the related documents of a manifest, or of a template of one."""
+        return [text.encode() for text in split_stream(self._read_text(path)) if self._is_related(text)]
 
     def _check_syntax(self, path: str) -> Gap | None:
         try:
@@ -116,14 +201,18 @@ class UnreadFinder:
                 read_yaml(self._read(path))
         except YAMLInvalidError as error:
             message = f"this manifest is not valid YAML at line {error.line}"
-            return self._gap(path, message, f"correct it; if it is a template, {_USE_MANIFESTS}")
+            return replace(
+                self._gap(path, message, f"correct it; if it is a template, {_USE_MANIFESTS}"),
+                line=error.line,
+            )
         return None
 
     def _check_program(self, path: str, program: str) -> Gap | None:
         directory = posixpath.dirname(path)
         # Argo CD runs the Jsonnet files beside the manifests, and code can spell "kagent" in many ways.
         is_beside_agents = program == "Jsonnet" and directory in self._directories
-        if not is_beside_agents and not mentions_kagent(path.encode() + self._read(path)):
+        units, used = self._digest_program(path, program)
+        if not units and not is_beside_agents and not mentions_kagent(path.encode() + self._read(path)):
             return None
         # The gap covers the files that the program names, directly or through other files.
         files = [path]
@@ -132,36 +221,146 @@ class UnreadFinder:
         # An escape sequence hides which file is imported, so it could be any of them.
         if any(_ESCAPED_IMPORT.search(self._read(file)) for file in files):
             files += self._unread
-        gap = self._gap(path, f"{program} is not read", _USE_MANIFESTS, files)
-        # Terraform takes a variable's value from any file of the module.
-        variables = set(re.findall(rb"\b(?:var|local)\.(\w+)", self._read(path)))
-        module = [
-            file
-            for file in self._unread
-            if posixpath.dirname(file) == directory and _PROGRAMS[program].search(file)
-        ]
-        return self._with_variables(gap, variables, module)
+        gap = self._gap(path, f"{program} is not read", _USE_MANIFESTS, files, units)
+        return replace(gap, inputs=gap.inputs | used, content=[gap.content, gap.grants])
 
-    def _check_script(self, path: str, commands: list[bytes]) -> Gap:
-        text, data = b"\n".join(commands), self._read(path)
-        files = self._find_named(path, text)
+    def _digest_program(self, path: str, program: str) -> tuple[list[object], set[str]]:
+        """Return the related units of a program, and the files that they use."""
+        files: set[str] = set()
+        if path.endswith(_TERRAFORM):
+            return [
+                self._expand(block, self._terraform, files)
+                for block in self._related_blocks
+                if block.path == path
+            ], files
+        parts = [[text] for text in split_stream(self._read_text(path))]
+        if path.endswith(("sonnet", ".cue", ".hcl", ".pkl")):
+            parts = [[word for word in split_code(self._read(path).decode(errors="replace")) if word != "\n"]]
+        elif program == "Helmfile" and (documents := self._checkout.documents(path)):
+            parts = []
+            for document in documents:
+                for release in get_list(document.value, "releases"):
+                    alias = str(get_field(release, "chart")).partition("/")[0]
+                    repositories = [
+                        entry
+                        for entry in get_list(document.value, "repositories")
+                        if get_field(entry, "name") == alias
+                    ]
+                    shared = {**document.value, "releases": release, "repositories": repositories}
+                    parts.append([repr(normalize(shared))])
+        texts = [self._expand(Unit(path, words), {}, files) for words in parts]
+        return [text for text in texts if self._is_related(text)], files
+
+    @cached_property
+    def _terraform(self) -> Definitions:
+        """Terraform's blocks and values, by their module and the name that refers to them."""
+        found: Definitions = defaultdict(list)
+        modules = {posixpath.dirname(path) for path in self._unread if path.endswith((".tf", ".tofu"))}
+        for path in (path for path in self._unread if path.endswith(_TERRAFORM)):
+            module = next((parent for parent in parent_paths(path) if parent in modules), "")
+            for words in split_statements(iter(split_code(self._read(path).decode(errors="replace")))):
+                start = words.index("{") if "{" in words else 1
+                kind, *labels = (word.strip('"') for word in words[: start or 1])
+                body = {
+                    statement[0]: statement for statement in split_statements(iter(words[start + 1 : -1]))
+                }
+                if path.endswith(".tfvars"):
+                    found[module, f"var.{kind}"].append(Unit(path, words))
+                elif kind == "variable":
+                    found[module, ".".join(["var", *labels])].append(Unit(path, body.get("default", [])))
+                elif kind not in ("locals", "output"):
+                    found[module, ".".join(labels if kind == "resource" else [kind, *labels])].append(
+                        Unit(path, words)
+                    )
+                # The arguments of a module are the values of the variables in its directory.
+                target = resolve_path(module, body.get("source", [""])[-1].strip('"')) or ""
+                for name, statement in body.items() if kind in ("locals", "module") else ():
+                    key = (module, f"local.{name}") if kind == "locals" else (target, f"var.{name}")
+                    found[key].append(Unit(path, statement))
+        return found
+
+    @cached_property
+    def _related_blocks(self) -> list[Unit]:
+        """The Terraform blocks that deploy kagent or agents, or give rights to their accounts."""
+        related, identities = [], {}
+        for (module, name), blocks in self._terraform.items():
+            for block in blocks if not name.startswith(("var.", "local.")) else ():
+                kind, text = name.rpartition(".")[0], self._expand(block, self._terraform, set())
+                # A cluster or a bucket may be named after kagent, and that says nothing about agents.
+                subject = text if _DEPLOYING_TYPE.search(kind) else ""
+                if kind == "module":
+                    subject = " ".join([name, *re.findall(r"source = \S+|\w+ =", block.text)])
+                elif _IDENTITY_TYPE.search(kind):
+                    subject, identities[block] = name, {(module, name)}
+                    identities[block].update(
+                        (module, used)
+                        for used in _REFERENCE.findall(block.text)
+                        if _IDENTITY_TYPE.search(used)
+                        and "provider" not in used
+                        and not used.startswith("data.")
+                    )
+                if self._is_related(text) or mentions_kagent(subject.encode()):
+                    related.append(block)
+        # A cloud role names the account, and its policies name only the role.
+        for block in related:
+            names = identities.get(block, set())
+            related += [other for other in identities if other not in related and names & identities[other]]
+        return related
+
+    def _check_script(self, path: str) -> Gap | None:
+        """Return a gap for the commands that install kagent, apply agents or give roles to their accounts."""
+        commands = list(split_commands(path, self._read_text(path)))
+        definitions: Definitions = defaultdict(list)
+        for command in commands:
+            for match in _ASSIGNMENT.finditer(command.text.partition("\n")[0]):
+                definitions[posixpath.dirname(path), match[1] or match[2]].append(command)
+        units, files = [], set[str]()
+        for command in commands:
+            data = command.text.encode()
+            is_helm = _HELM_COMMAND.search(data)
+            is_certain = _CHANGES_KAGENT.search(command.text) or (
+                mentions_compiled_version(data) and b"apiVersion" in data
+            )
+            if _MESSAGE.fullmatch(command.text) or not (
+                is_helm or is_certain or _GRANTING_COMMAND.search(command.text)
+            ):
+                continue
+            used: set[str] = set()
+            text = self._expand(command, definitions, used)
+            if (
+                is_certain
+                or self._is_related(text)
+                or (is_helm and mentions_kagent(_CONTEXT.sub("", text).encode()))
+            ):
+                # In a manifest or in a string of several lines, an object is not one command.
+                is_fragment = command.text.lstrip("-\"' ").startswith("apiVersion")
+                units += self._list_documents(path) if is_fragment else [text.encode()]
+                files |= used
+        if not units:
+            return None
         gap = self._gap(
-            path, "this file installs kagent with a command that is not run", _LIST_THE_CHART, files
+            path, "this file installs kagent with a command that is not run", _LIST_THE_CHART, files, units
         )
-        # A script does much else. Only its Helm commands count, unless it also writes values or manifests.
-        has_inline_files = b"<<" in data or mentions_compiled_version(data)
-        gap = replace(gap, content=[data if has_inline_files else commands, *map(self._read, files)])
-        return self._with_variables(gap, set(re.findall(rb"\$[{(]*(\w+)", text)), [path])
+        # A script does much else. Only these commands count, unless it also writes values or manifests.
+        data = self._read(path)
+        return gap if b"<<" in data or mentions_compiled_version(data) else replace(gap, content=gap.grants)
 
-    def _with_variables(self, gap: Gap, names: Collection[bytes], files: Iterable[str]) -> Gap:
-        """Add the definitions of some variables to a gap. Each is a line and the indented lines after it."""
-        pattern = rb'(?m)^([ \t]*)((?:variable "|export )?(?:%b)\b.*\n?(?:\s*?^\1[ \t].*\n?)*)' % b"|".join(
-            sorted(names)
-        )
-        for path in files if names else ():
-            if definitions := re.findall(pattern, self._read(path)):
-                gap = replace(gap, inputs=gap.inputs | {path}, content=[gap.content, definitions])
-        return gap
+    def _expand(self, start: Unit, definitions: Definitions, files: set[str]) -> str:
+        """Return a unit's text with the variables and files that it uses, and add their paths to `files`."""
+        units, texts = [start], []
+        for unit in units:
+            files.add(unit.path)
+            # A file counts by its content, so that it can be moved.
+            text = unit.text
+            for name in dict.fromkeys(_PATH.findall(text)):
+                for path in self._find_named(unit.path, name.encode()):
+                    files.add(path)
+                    text = text.replace(name, "FILE") + f" {normalize(self._read(path))!r}"
+            texts.append(text)
+            for name in _VARIABLE.findall(text):
+                found = definitions.get((posixpath.dirname(unit.path), name), ())
+                units += [definition for definition in found if definition not in units]
+        return " ".join(texts)
 
     def _find_named(self, origin: str, text: bytes) -> list[str]:
         """Return the unread files that a text names. Of namesakes, take those nearest `origin`."""
@@ -196,7 +395,11 @@ class UnreadFinder:
         if path.startswith("."):
             return False
         data = self._read(path)
-        if "values" in path.lower() and mentions_kagent(path.encode() + re.sub(rb"(?m)^\s*#.*", b"", data)):
+        if "values" in path.lower() and (
+            mentions_kagent("/".join(path.split("/")[-2:]).encode())
+            or any(map(is_kagent_chart, path.split("/")))
+            or self._is_related(self._read_text(path))
+        ):
             return True
         # Values are often named after their chart, as in `kagent.yaml` or `kagent/prod.yaml`.
         if any(map(is_kagent_chart, posixpath.splitext(path)[0].split("/")[-2:])):
@@ -235,13 +438,27 @@ class UnreadFinder:
             _USE_MANIFESTS,
             [target] if target and target in self._unread else [],
         )
+        content = [gap.content, entry.target, entry.commit]
+        # A build would follow it, or it is known to lead to agents.
+        is_related = (
+            entry.path in self._relevant
+            or mentions_kagent(entry.path.encode())
+            or self._list_documents(target or "")
+        )
         return replace(
-            gap, reason=Reason.SOURCE_UNREADABLE, content=[gap.content, entry.target, entry.commit]
+            gap,
+            reason=Reason.SOURCE_UNREADABLE,
+            content=content,
+            grants=digest_units([content] if is_related else []),
         )
 
-    def check_object(self, document: Document) -> Gap | None:
+    def check_object(self, document: Document, objects: Iterable[Document]) -> Gap | None:
         """Return a gap if a controller that we do not imitate turns an object into agents."""
         ref, files = document.ref, list[str]()
+        body = dict(document.value, metadata=None)
+        providers = _find_input_providers(document, objects) if ref.kind == "ResourceSet" else []
+        inputs = [provider.value.get("spec") for provider in providers]
+        units: list[object] = [[body, sorted(digest_units(inputs))]]
         if ref.kind == "ApplicationSet":
             patterns = list(_list_path_patterns(document))
             paths = [*self._relevant, *filter(None, self._directories)]
@@ -260,20 +477,85 @@ class UnreadFinder:
                         or mentions_kagent(path.encode() + self._read(path))
                     ):
                         files.append(path)
+            deployed = [parent for path in self._agent_files for parent in parent_paths(path) if parent]
+            is_related = any(
+                _names_kagent(pattern) or fnmatch.filter(deployed, pattern) for pattern in patterns
+            )
+            units = [_without_other_applications(body)] if is_related else []
+            units += [self._read(path) for path in files if is_related or _names_kagent(path)]
+        elif ref.kind == "ResourceSet":
+            # Its inputs may supply the name of the chart or the account.
+            text = repr(normalize([body, inputs]))
+            if not self._is_related(text) and not ("HelmRelease" in text and mentions_kagent(text.encode())):
+                return None
         elif not _embeds_agents(document) and not _is_agent_of_another_product(document):
             return None
         message = f"the objects that this {sanitize_text(ref.kind)} creates are not built"
-        gap = self._gap(document.path, message, "read the diff, and check what it does to agents", files)
-        return replace(gap, content=[dict(document.value, metadata=None), *map(self._read, files)])
+        paths = [*files, *(provider.path for provider in providers)]
+        units = [] if ref.group == "scaffolder.backstage.io" else units
+        gap = self._gap(
+            document.path, message, "read the diff, and check what it does to agents", paths, units
+        )
+        return replace(
+            gap, content=[body, inputs, *map(self._read, files)], line=document.position(("kind",)).line
+        )
+
+    def _read_text(self, path: str) -> str:
+        return strip_comments(self._read(path).replace(b"\0", b"").decode(errors="replace"))
 
     def _read(self, path: str) -> bytes:
         return self._checkout.read_any(path) or b""
 
-    def _gap(self, path: str, message: str, remedy: str, files: Iterable[str] = ()) -> Gap:
+    def _gap(
+        self, path: str, message: str, remedy: str, files: Iterable[str] = (), units: Iterable[object] = ()
+    ) -> Gap:
         inputs = sorted({path, *files})
         return Gap(
-            path, Reason.BUILD_UNSUPPORTED, message, remedy, frozenset(inputs), list(map(self._read, inputs))
+            path,
+            Reason.BUILD_UNSUPPORTED,
+            message,
+            remedy,
+            frozenset(inputs),
+            list(map(self._read, inputs)),
+            grants=digest_units(units),
         )
+
+
+def _list_accounts(reached: Iterable[Document]) -> Iterator[frozenset[str]]:
+    """Yield the name of each account on an agent's path, together with its namespace if that is known."""
+    for document in reached:
+        ref = document.ref
+        names = [text for field, text in walk_fields(document.value) if field[-1] == "serviceAccountName"]
+        # kagent and kmcp create an account with the name of the agent or server.
+        if ref.name and (is_agent(document) or ref.kind in ("ServiceAccount", "MCPServer")):
+            names.append(ref.name)
+        yield from (frozenset((name, ref.namespace or name)) for name in names)
+
+
+def _find_input_providers(resource_set: Document, objects: Iterable[Document]) -> list[Document]:
+    """Return the providers that a ResourceSet names or may select. `matchExpressions` selects them all."""
+    found = []
+    for provider in (document for document in objects if document.ref.kind == "ResourceSetInputProvider"):
+        labels = as_mapping(get_field(provider.value, "metadata", "labels"))
+        for entry in get_list(resource_set.value, "spec", "inputsFrom"):
+            wanted = as_mapping(get_field(entry, "selector", "matchLabels"))
+            if get_field(entry, "name") in (None, provider.ref.name) and wanted.items() <= labels.items():
+                found.append(provider)
+    return found
+
+
+def _names_kagent(value: object) -> bool:
+    return mentions_kagent(ascii(value).encode())
+
+
+def _without_other_applications(value: object, key: str = "") -> object:
+    """Drop the other elements from an ApplicationSet's list of applications, if kagent is one of them."""
+    if isinstance(value, dict):
+        return {name: _without_other_applications(item, name) for name, item in value.items()}
+    if isinstance(value, list):
+        own = [item for item in value if key == "elements" and _names_kagent(item)]
+        return own or [_without_other_applications(item) for item in value]
+    return value
 
 
 def _list_path_patterns(application_set: Document) -> Iterator[str]:
