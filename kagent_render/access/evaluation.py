@@ -129,7 +129,7 @@ def _add_compiled(project: ProjectSettings, root: Root, preparation: Preparation
             # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
             is_ours = pair.record.runtime_name == "kagent-runtime"
             is_ours &= harness.is_v1 or harness.variant is not Variant.KAGENT
-            project.runtimes[harness.identity] = Runtime(
+            project.runtimes[harness.namespace, harness.name] = Runtime(
                 effective_image(harness, preparation.policy), is_ours
             )
         texts = project.skill_texts.setdefault((pair.pair.namespace, pair.pair.template), [])

@@ -1,4 +1,4 @@
-"""A grant is one thing that a commit allows. `--fail-on risk` fails on a grant that the base does not cover."""
+"""A grant is one thing that a commit allows. This module says when one grant covers another."""
 
 from __future__ import annotations
 

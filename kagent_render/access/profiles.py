@@ -329,7 +329,7 @@ class Profiler:
             image = image_repository(str(next(filter(None, images), f"Harness {profile.harness}")))
             profile.add_unknown("", origin._replace(text=f"the program in {image} is unknown"), image)
             profile.runs_any_code = True
-        # Outside kagent 1.0, its ADK runtime adds a shell only for skills. `disableBash` covers only that one.
+        # Outside kagent 1.0, its ADK runtime adds a shell only for skills. `disableBash` covers no other.
         has_adk_shell = bool(profile.skills) if runtime else self.installation.has_shell
         if variants & {"claude", "codex"} or (has_adk_shell and "byo" not in variants):
             shell = Tool("bash", "", origin._replace(text=f"the shell of Harness {profile.harness}"))

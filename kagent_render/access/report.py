@@ -47,7 +47,7 @@ def group_by_ability(ways: Iterable[ToolPower]) -> list[list[ToolPower]]:
         tool, power = way
         if power.is_shown:
             groups[_ORDER[power.ability], tool.needs_approval, _BASES.index(way.basis)].append(way)
-    shown, said = [], set()
+    shown, said = [], set[object]()
     for key in sorted(groups):
         scopes = {(key[:2], power.namespace, power.qualifier) for _, power in groups[key]}
         if not scopes <= said and (key[:2], ANY, "") not in said:

@@ -62,7 +62,7 @@ _RESTRICTIONS: Final = {
 
 
 def _list_abilities(profile: Profile) -> Iterator[Grant]:
-    """An ability that needs no approval, with its verbs, resources and namespaces.
+    """Grant an ability that needs no approval, with its verbs, resources and namespaces.
 
     `write` and `unknown` are granted for one tool, server and login. Writing a custom resource is `unknown`.
     A shell in its own sandbox is not a grant, but what it reaches is.
@@ -103,7 +103,7 @@ def grant_ability(tool_power: ToolPower) -> Grant:
 
 
 def _list_egress(profile: Profile) -> Iterator[Grant]:
-    """A host that a shell or an unknown program may reach, with the login that it has there.
+    """Grant a host that a shell or an unknown program may reach, with the login that it has there.
 
     These are the hosts in an EgressPolicy or `allowedDomains`, and those in the program's own variables.
     """
@@ -142,7 +142,7 @@ def _list_addresses(pod: Pod) -> Iterator[Connection]:
 
 
 def _list_credentials(profile: Profile) -> Iterator[Grant]:
-    """A Secret, a token or the conversations, and the place that gets it: a host, a Pod or a prompt.
+    """Grant a Secret, a token or the conversations, and the place that gets it: a host, a Pod or a prompt.
 
     Plain HTTP and weakened TLS are other places. So is an address in the variables of a Pod. A Secret's
     origin in a secret store is granted with it, whereas its value may be rotated.
@@ -300,7 +300,7 @@ def _list_pod_credentials(pod: Pod) -> Iterator[Grant]:
 
 
 def _list_workloads(profile: Profile) -> Iterator[Grant]:
-    """The image repository, privileges, host mounts and cloud identity of a server or an agent's Pod.
+    """Grant the image repository, privileges, host mounts and cloud identity of a server or an agent's Pod.
 
     An unknown object that names its account counts too, and so does the repository of a skill that a shell
     can run. For a server outside the catalog and for an AgentPlugin, so do the roles, the whole URL, and the
@@ -503,7 +503,7 @@ def _list_roles(holder: str, accounts: Iterable[Account]) -> Iterator[Grant]:
 
 
 def _list_exposure(profile: Profile) -> Iterator[Grant]:
-    """A way in to kagent's UI, its API, an agent or a tool server.
+    """Grant a way in to kagent's UI, its API, an agent or a tool server.
 
     That is a route, a load balancer, `allowedNamespaces`, a weaker login mode, or a guard that was changed or
     removed, such as a gateway policy or a login annotation.
@@ -577,7 +577,7 @@ def _list_allowed_namespaces(document: Document, home: str, environment: Environ
 
 
 def _list_sources(profile: Profile) -> Iterator[Grant]:
-    """The repository, branch or chart repository that deploys any of this, and the cluster that gets it.
+    """Grant the repository, branch or chart repository that deploys any of this, and the cluster that gets it.
 
     The version of a chart is not part of it.
     """
@@ -652,7 +652,7 @@ def _name_branch(url: str, reference: object) -> str:
 
 
 def _list_claims(profile: Profile) -> Iterator[Grant]:
-    """A classification of a tool at one address, including a pin's word that it is read-only.
+    """Grant a classification of a tool at one address, including a pin's word that it is read-only.
 
     Otherwise a pull request could add a tool and declare it harmless.
     """
@@ -665,7 +665,7 @@ def _list_claims(profile: Profile) -> Iterator[Grant]:
 
 
 def _list_hidden_text(profile: Profile) -> Iterator[Grant]:
-    """Invisible characters that the model would read in a prompt, a description, a pin or a skill."""
+    """Grant invisible characters that the model would read in a prompt, a description, a pin or a skill."""
     if profile.document is None:
         return
     texts = []
@@ -684,7 +684,7 @@ def _list_hidden_text(profile: Profile) -> Iterator[Grant]:
 
 
 def _list_unread(profile: Profile) -> Iterator[Grant]:
-    """The content, without comments, of something that we could not read and that matters.
+    """Grant the content, without comments, of something that we could not read and that matters.
 
     It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain.

@@ -99,7 +99,7 @@ def _truncate(markdown: str, max_bytes: int) -> str:
 def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
     """Yield the JSON of each project's selected agents."""
     for project in projects:
-        agents = []
+        agents: list[_Json] = []
         for owner, details in _describe(project):
             identity = {"id": project.agents[owner], "namespace": owner.namespace, "project": project.name}
             # Environments in which the agent can do the same share one entry.

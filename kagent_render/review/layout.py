@@ -185,7 +185,7 @@ def _name_paths(lines: Sequence[Line]) -> list[Line]:
 
 
 def _drop_repeated_diffs(cards: Iterable[list[Line]]) -> None:
-    """Keep each widening diff only in the first card that has it. A chart's ten agents share one tool server."""
+    """Keep a widening diff only in the first card with it. A chart's ten agents share one tool server."""
     shown: set[Patch] = set()
     for card in cards:
         for index, line in enumerate(card):

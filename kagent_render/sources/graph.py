@@ -139,7 +139,7 @@ class ObjectGraph:
             return []
         if document.ref.kind in _SERVER_KINDS:
             return self._visit(self.routes.trace_server(document))[1:]
-        objects, namespace = [], document.ref.namespace or ""
+        objects, namespace = list[Document](), document.ref.namespace or ""
         hosts = list(get_list(document.value, "spec", "sandbox", "network", "allowedDomains"))
         hosts += (get_field(entry, "origin") for entry in get_list(document.value, "spec", "destinations"))
         for host in hosts:
@@ -196,7 +196,7 @@ class ObjectGraph:
 
     def list_chart_services(self) -> list[NamespacedName]:
         """Return the Services of kagent's chart that Git defines or names, even if no chart was built."""
-        services = set()
+        services: set[NamespacedName] = set()
         for (kind, name), entries in (*self._index.items(), *self._mentions.items()):
             if kind == "Service" and _CHART_SERVICE.fullmatch(name):
                 services.update((str(namespace or ""), name) for namespace, _ in entries)
