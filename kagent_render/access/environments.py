@@ -118,7 +118,7 @@ def find_environments(inventory: Inventory, find_project: Callable[[Source], str
         winners: dict[_Name, Document] = {}
         for stack in members:
             winners = stack.objects | winners
-            if all(winners[name].value == document.value for name, document in stack.objects.items()):
+            if all(winners[name] is document for name, document in stack.objects.items()):
                 placed.add(stack)
         environments.append(_assemble(seed.name, [*members, *common], inventory))
     if len(environments) == 1:

@@ -191,6 +191,12 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain]) -> Finding:
             f"can now {format_abilities(tool_powers)}",
             format_path(group_by_path(tool_powers)[0]),
         )
+        # In a list of tools, point at the one that was added.
+        for at, text in walk_fields(
+            get_field(cause.document and cause.document.value, *cause.field), cause.field
+        ):
+            if text == tool_powers[0].tool.name:
+                cause = cause._replace(field=at)
     else:
         message, detail = _write_sentences(gains), str(cause)
     position = cause.position or SourcePosition("", 1, 1)

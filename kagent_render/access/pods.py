@@ -104,7 +104,7 @@ class Pod:
         return {**as_mapping(defaults), **as_mapping(container.spec.get("securityContext"))}
 
     def list_settings(self, container: Container) -> Iterator[Setting]:
-        """Yield a container's arguments and literal variables."""
+        """Yield a container's arguments, its literal variables, and where it mounts ConfigMaps."""
         words = [str(word) for key in ("command", "args") for word in get_list(container.spec, key)]
         # An option stays with its value, so that exchanging two values is a change.
         options: dict[str, list[str]] = {}
@@ -122,6 +122,12 @@ class Pod:
             if value:
                 step = self.step(*container.field, "env")
                 yield Setting(f"variable {get_field(variable, 'name')}", str(value), step)
+        volumes = [
+            volume.get("name") for volume in get_list(self.spec, "volumes") if get_field(volume, "configMap")
+        ]
+        for mount in get_list(container.spec, "volumeMounts"):
+            if get_field(mount, "name") in volumes:
+                yield Setting(f"a mount at {get_field(mount, 'mountPath')}", "", self.step("volumes"))
 
     def list_configuration(self) -> Iterator[Setting]:
         """Yield the settings in its ConfigMaps, and those that it gives to its operator."""

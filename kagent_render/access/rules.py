@@ -43,7 +43,7 @@ from kagent_render.sources.routes import find_addresses, matches_selector, pod_t
 
 _CONVERSATIONS: Final = "the conversations"
 _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/.*")
-"""kagent's own images, whose registry and names change between its releases."""
+"""kagent's own images. Its users trust them already, and their names change between its releases."""
 _LOGGING: Final = re.compile(
     r"(?i)\b(log(s|ging|level)?|debug|verbose|verbosity|otel|tracing|tz)\b|unbuffered"
 )
@@ -369,7 +369,7 @@ def _list_server_grants(server: Server, environment: Environment) -> list[Grant]
     # The same URL can be routed to another program.
     path = tuple(step_at(hop, "spec") for hop in server.route.objects)
     ends = [*server.route.external_hosts, *map("/".join, server.route.dead_ends)]
-    for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps and path[1:] else ():
+    for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps else ():
         grants.append(
             Grant((server.address, end), f"server {server.namespace}/{server.name}", f"leads to {end}", path)
         )
@@ -388,15 +388,16 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
         image = image_repository(
             str(container.spec.get("image") or container.spec.get("imageRegistry") or "")
         )
-        step, is_kagent = pod.step(*container.field, "image"), _KAGENT_IMAGE.fullmatch(image)
         # A new agent may share the image of another. A server gets Secrets and roles of its own.
-        holder = pod.name if is_opaque else ""
-        if image and (holder or not is_kagent):
-            repository = "kagent" if is_kagent else _name_repository(image)
-            yield Grant(("image", holder, repository), holder, f"runs code from {image}", (step,))
+        holder, step = pod.name if is_opaque else "", pod.step(*container.field, "image")
+        if image and not _KAGENT_IMAGE.fullmatch(image):
+            yield Grant(
+                ("image", holder, _name_repository(image)), holder, f"runs code from {image}", (step,)
+            )
         for setting in pod.list_settings(container):
             # A command can replace any program. The catalog judges the other options of those that it knows.
-            if setting.name in ("the command", "argument -c") or (is_opaque and not container.program):
+            is_command = setting.name in ("the command", "argument -c") and setting.value != "/tool-server"
+            if is_command or (is_opaque and not container.program):
                 settings.append(setting)
     guards = set(_list_restrictions(pod))
     for name, value, step in settings:

@@ -328,6 +328,7 @@ class _ReviewBuilder:
             self._invalid,
             len({gap.path for gap in head.view.gaps}),
             (*self._access.findings, *list_output_findings(self._subjects, head.projects)),
+            len(head.access),
         )
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:

@@ -110,8 +110,9 @@ def _describe_findings(review: Review) -> Iterator[Block]:
     lines: defaultdict[str, list[Line]] = defaultdict(list)
     for text, findings in alike.items():
         title = format_list((agent for finding in findings for agent in finding.agents), _MAX_NAMES)
-        places = format_list(filter(None, (finding.environment for finding in findings)), 2)
-        title = (title or INSTALLATION) + (f" in {places}" if places else "")
+        title, places = title or INSTALLATION, sorted({finding.environment for finding in findings} - {""})
+        if 0 < len(places) < review.environments:
+            title += f" in {format_list(places, 2)}"
         lines[title].append(Line(RISK, text, Effect.WIDENS, detail=findings[0].detail, is_consequence=True))
     return (Block(title, found) for title, found in lines.items())
 

@@ -390,6 +390,7 @@ class Review:
         invalid: How many agents compile in neither version, and have the same manifests in both.
         unread: How many files that may affect agents could not be read, whether or not they changed.
         findings: What the head allows and the base does not. Each fails both gates.
+        environments: How many environments the head has.
     """
 
     base: SideRef
@@ -402,6 +403,7 @@ class Review:
     invalid: int = 0
     unread: int = 0
     findings: tuple[Finding, ...] = ()
+    environments: int = 1
 
     @property
     def changes(self) -> list[Change]:
