@@ -66,6 +66,7 @@ nav:
   - reference/kagent-apply.md
   - reference/abilities.md
   - reference/review.md
+  - reference/risk.md
   - reference/ci.md
   - reference/graph.md
   - reference/configuration.md

@@ -21,7 +21,11 @@ from kagent_render.sources.checkout import parent_paths
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Source, split_words
-from kagent_render.sources.references import RBAC_GROUP, is_installation, list_subjects
+from kagent_render.sources.references import (
+    is_agent,
+    is_installation,
+    list_references,
+)
 
 _OWN_CLUSTER: Final = "in-cluster"
 
@@ -204,19 +208,23 @@ def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Env
         defined.update(stack.objects)
     if len(environment.sources) != len(inventory.objects):
         environment.graph = ObjectGraph(environment.sources)
-    environment.assumed.update(_find_stray_bindings(environment))
+    environment.assumed.update(_find_strays(environment))
     return environment
 
 
-def _find_stray_bindings(environment: Environment) -> Iterator[Document]:
-    """Yield the bindings that nothing deploys, although Flux or Argo CD deploys their account.
+def _find_strays(environment: Environment) -> Iterator[Document]:
+    """Yield the objects that nothing deploys, although Flux or Argo CD deploys what they belong to.
 
-    Otherwise an example in `docs/` would excuse the same binding in production.
+    Otherwise an example in `docs/` would excuse the same binding in production, or stand in for a model.
     """
-    for binding, source in environment.sources.items():
-        if binding.ref.group != RBAC_GROUP or source.definition or EXTERNAL_DIRECTORY in source.path:
+    for document, source in environment.sources.items():
+        if source.definition is None:
             continue
-        for subject in list_subjects(binding):
-            accounts = environment.find("ServiceAccount", *subject)
-            if any(environment.sources[account].definition for account in accounts):
-                yield binding
+        ref, related = document.ref, []
+        if ref.kind == "ServiceAccount":
+            related = environment.graph.find(ref.kind, ref.namespace, ref.name or "")
+        for reference in list_references(document) if is_agent(document) else ():
+            related += environment.graph.find(*reference[:3]) if reference.kind == "ModelConfig" else ()
+        for other in related:
+            if environment.sources[other].definition is None and EXTERNAL_DIRECTORY not in other.path:
+                yield other

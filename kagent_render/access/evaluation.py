@@ -53,10 +53,20 @@ class Access:
         """All grants, whoever has them."""
         return {grant for by_rule in self.grants.values() for grants in by_rule.values() for grant in grants}
 
-    def find_profiles(self, manifest: Document) -> list[Profile]:
-        """Return the profiles of an agent that a project compiles, if this environment deploys it."""
-        namesakes = self._by_name.get(manifest.ref.name or "", ())
-        return [found for found in namesakes if found.document and is_same_object(found.document, manifest)]
+    def find_profiles(self, root: Root, manifest: Document) -> Iterator[Profile]:
+        """Yield the profiles of an agent that the project `root` compiles, if this environment deploys it."""
+        for profile in self._by_name.get(manifest.ref.name or "", ()):
+            # Another project or overlay may have an equal manifest.
+            if root.inferred:
+                is_own = not self.environment.stacks.keys().isdisjoint(
+                    root.inferred.agents.get(manifest.ref, ())
+                )
+            else:
+                is_own = not profile.project.config or profile.project.config.path == config_path(
+                    root.repo_path
+                )
+            if is_own and profile.document and is_same_object(profile.document, manifest):
+                yield profile
 
     @cached_property
     def _by_name(self) -> dict[str, list[Profile]]:

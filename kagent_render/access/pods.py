@@ -110,13 +110,12 @@ class Pod:
         options: dict[str, list[str]] = {}
         name = "the command"
         for word in words:
-            if word.startswith("-") and name != "argument --":
-                name = f"argument {word.partition('=')[0]}"
-                options.setdefault(name, []).extend(word.split("=", 1)[1:])
-            else:
-                options.setdefault(name, []).append(word)
+            # A short option can have its value attached, as in `-pPASSWORD`.
+            option = re.match(r"--[\w.-]*|-\w", word) if name != "argument --" else None
+            name = f"argument {option[0]}" if option else name
+            options.setdefault(name, []).append(word[option.end() :].removeprefix("=") if option else word)
         for name, values in options.items():
-            yield Setting(name, " ".join(values), self.step(*container.field, "args"))
+            yield Setting(name, " ".join(values).strip(), self.step(*container.field, "args"))
         for variable in get_list(container.spec, "env"):
             value = get_field(variable, "value") or get_field(variable, "valueFrom", "configMapKeyRef", "key")
             if value:

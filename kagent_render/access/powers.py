@@ -251,6 +251,10 @@ class Accounts:
         powers: list[Power] = []
         for bound in account.roles:
             powers += list_direct_powers(bound, requests, escalates=escalates)
+        # Running code counts as being able to make any request as the account.
+        for foothold in _list_footholds(powers):
+            for bound in account.roles:
+                powers += _escalate(foothold, foothold.via[-1:], list_direct_powers(bound, EVERYTHING))
         footholds, visited = _list_footholds(powers), set()
         for foothold in footholds:
             # Whoever can run code everywhere has every ability already.
@@ -259,10 +263,9 @@ class Accounts:
             visited.add((foothold.namespace, foothold.bound))
             # A Pod can use any account of its namespace, which may in turn run Pods elsewhere.
             via = (*foothold.via, Step(f"an account in {foothold.namespace}"))
-            for power in self._take_over(foothold.namespace):
-                assumptions = power.assumptions | foothold.assumptions
-                powers.append(power._replace(via=via + power.via, is_indirect=True, assumptions=assumptions))
-                footholds += _list_footholds(powers[-1:])
+            gained = list(_escalate(foothold, via, self._take_over(foothold.namespace)))
+            footholds += _list_footholds(gained)
+            powers += gained
         return [power._replace(via=(account.user, *power.via)) for power in _drop_repeated(powers)]
 
     def _list_powers_of_namespace(self, namespace: str) -> list[Power]:
@@ -272,6 +275,12 @@ class Accounts:
             found = list_direct_powers(bound, EVERYTHING)
             powers += (power for power in found if power.ability is not Ability.UNKNOWN)
         return powers
+
+
+def _escalate(foothold: Power, via: tuple[Step, ...], powers: Iterable[Power]) -> Iterator[Power]:
+    for power in powers:
+        assumptions = power.assumptions | foothold.assumptions
+        yield power._replace(via=via + power.via, is_indirect=True, assumptions=assumptions)
 
 
 def _list_footholds(powers: Iterable[Power]) -> list[Power]:

@@ -148,8 +148,13 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
     origin in a secret store is granted with it, whereas its value may be rotated.
     """
     environment = profile.environment
-    for connection in (*profile.hosts, *profile.skills, *(connection for _, connection in profile.bindings)):
+    for connection in (*profile.hosts, *profile.skills):
         yield from _send(connection, environment)
+    for _, connection in profile.bindings:
+        yield from _send(connection, environment)
+        # The arguments and results of tools deserve TLS even without a login.
+        for grant in _send(connection._replace(secrets=(), tokens=["each tool call"]), environment):
+            yield replace(grant, is_harmless=True)
     for server in profile.servers:
         yield from _list_server_credentials(server, environment)
     for document, namespace in profile.documents.items():
@@ -199,7 +204,8 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
 
 def _give(secret: SecretUse, place: str) -> Grant:
     extent = named_extent("key", secret.key)
-    return Grant((secret.title, place), secret.title, f"goes to {place}", (secret.step,), extent=extent)
+    subject = secret.title if secret.key == ANY else f"{secret.title} (key {secret.key})"
+    return Grant((secret.title, place), subject, f"goes to {place}", (secret.step,), extent=extent)
 
 
 def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant]:
@@ -597,7 +603,7 @@ def _list_sources(profile: Profile) -> Iterator[Grant]:
     if config := profile.project.config:
         step = step_at(config, "spec", "artifacts")
         for at, text in walk_fields(get_field(config.value, *step.field)):
-            if {"mirrors", "insecure", "endpoint"} & set(at):
+            if {"mirrors", "insecure"} & set(at):
                 yield Grant((v0.format_pattern(at), text), "", f"downloads from {redact_url(text)}", (step,))
 
 

@@ -26,7 +26,6 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
-from kagent_render.manifests.config import config_path
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView
@@ -51,25 +50,13 @@ class Selection:
         profiles = []
         for manifest in self._manifests.get((owner.namespace, _spellings(owner)[0]), ()):
             for access in self.access:
-                for profile in access.find_profiles(manifest):
-                    if self._is_own(profile, manifest) and (
-                        not profile.harness or profile.harness == getattr(owner, "harness", "")
-                    ):
+                for profile in access.find_profiles(self.root, manifest):
+                    if not isinstance(owner, PairRef) or profile.harness in ("", owner.harness):
                         profiles.append(profile)
         if not profiles:
             profiles.append(Profile(self.access[0].environment, "", ProjectSettings()))
             profiles[0].add_unknown("", Step("nothing deploys the agent as it is compiled"))
         return profiles
-
-    def _is_own(self, profile: Profile, manifest: Document) -> bool:
-        """Return whether a profile is for this project's copy of an agent. Others may have an equal one."""
-        if self.root.inferred:
-            return any(
-                source in profile.environment.stacks
-                for source in self.root.inferred.agents.get(manifest.ref, ())
-            )
-        config = profile.project.config
-        return config is None or config.path == config_path(self.root.repo_path)
 
     @cached_property
     def _manifests(self) -> dict[tuple[str, str], list[Document]]:

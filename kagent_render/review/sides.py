@@ -164,10 +164,10 @@ class AgentVersion:
     @cached_property
     def profiles(self) -> list[Profile]:
         """What the agent has in each environment that deploys it."""
-        profiles = []
+        profiles: list[Profile] = []
         for access in self.side.access:
-            if any(source in access.environment.stacks for source in self.sources):
-                profiles += [found for agent in self.manifests for found in access.find_profiles(agent)]
+            for agent in self.manifests:
+                profiles += access.find_profiles(self.project.root, agent)
         return profiles
 
 

@@ -62,7 +62,7 @@ _INERT_KINDS: Final = re.compile(
     r"|Certificate|DestinationRule|ReferenceGrant|Endpoints|EndpointSlice|Event|Lease"
     r"|CustomResourceDefinition|.*WebhookConfiguration|.*SecretStore"
     # The meaning of these is known, so they have edges of their own.
-    r"|Service|ServiceAccount|(Cluster)?Role(Binding)?|.*NetworkPolicy"
+    r"|Service|ServiceAccount|.*NetworkPolicy"
     r"|HelmRelease|Kustomization|Application(Set)?"
 )
 _ACCOUNT_IDENTITY: Final = re.compile(
@@ -244,7 +244,12 @@ def list_mentions(document: Document) -> Iterator[Reference]:
     Any operator can define a kind that does either, so every kind counts unless it is known not to.
     """
     ref = document.ref
-    if _INERT_KINDS.fullmatch(ref.kind) or is_input(document) or pod_template(document):
+    if (
+        _INERT_KINDS.fullmatch(ref.kind)
+        or ref.group == RBAC_GROUP
+        or is_input(document)
+        or pod_template(document)
+    ):
         return
     fields = list(walk_fields({**document.value, "metadata": None, "status": None}))
     namespaces = {ref.namespace, *(text for at, text in fields if "namespace" in format_pattern(at).lower())}

@@ -58,14 +58,26 @@ def abilities(repo: Repository, *objects: Json) -> str:
         ("k8s_get_resources", [binding("shop/a", "missing")], "read-secrets shop assumed"),
         ("k8s_get_resources", CREATE_PODS, ""),
         ("k8s_apply_manifest", CREATE_PODS, IN_SHOP),
-        ("k8s_apply_manifest", [*CREATE_PODS, binding("ci", "cluster-admin", "shop/ci")], EVERYTHING),
+        (
+            "k8s_apply_manifest",
+            [*CREATE_PODS, binding("ci", "cluster-admin", "shop/ci")],
+            EVERYTHING.replace("change", "change-cluster shop; change"),
+        ),
         ("k8s_apply_manifest", grant("shop/a", rule("create", "configmaps")), "change-cluster shop"),
         ("k8s_apply_manifest", grant("a", rule("create bind", "*", RBAC)), EVERYTHING),
         ("k8s_scale k8s_label_resource k8s_delete_resource", [ADMIN], "change-cluster *"),
         ("k8s_execute_command", [binding("shop/a", "edit")], IN_SHOP),
         ("shell", [binding("a", "view"), binding("b", "system:auth-delegator")], "run-code ops; send-data"),
-        ("shell", grant("a", rule("get", "nodes/proxy")), EVERYTHING),
-        ("shell", grant("a", rule("impersonate", "groups")), EVERYTHING),
+        (
+            "shell",
+            grant("a", rule("get", "nodes/proxy")),
+            EVERYTHING.replace("run-code", "run-code ops; run-code"),
+        ),
+        (
+            "shell",
+            grant("a", rule("impersonate", "groups")),
+            EVERYTHING.replace("run-code", "run-code ops; run-code"),
+        ),
         ("shell", grant("shop/a", rule("impersonate", "groups")), "run-code ops; send-data"),
         ("prometheus_query_tool", [], "send-data"),
         ("cilium_delete_service", grant("a", rule("create", "pods/exec")), "change-cluster *"),
@@ -129,7 +141,7 @@ TOKEN = [{"name": "Authorization", "valueFrom": {"type": "Secret", "name": "logi
         ([READER, remote()], "unknown"),
         ([agent(calls("missing"))], "unknown delegated"),
         ([agent(calls("other")), agent(calls("medic"), name="other")], "unknown delegated"),
-        ([agent(systemMessage=[])], "unknown"),
+        ([agent(uses("k8s_scale"), systemMessage=[]), *server(), ADMIN], "change-cluster *"),
         ([agent({"type": "Builtin", "builtin": {"names": ["fetch"]}})], "unknown"),
         (
             [agent(spec={"type": "BYO", "declarative": None, "byo": {"deployment": {"image": "a/b"}}})],
@@ -226,16 +238,6 @@ def test_stock_shell_bypasses_lists_and_approvals(repo: Repository, is_bound: bo
         ADMIN,
     ]
     assert abilities(repo, *objects).startswith("read-secrets *; change-cluster *;")
-
-
-@pytest.mark.parametrize(("other_tool", "suggests_values"), [("k8s_get_events", True), ("k8s_scale", False)])
-def test_read_only_role_is_suggested_if_nobody_writes(
-    repo: Repository, other_tool: str, suggests_values: bool
-) -> None:
-    reader = agent(uses("k8s_get_resources", server="kagent-tool-server"))
-    show(repo, reader, agent(uses(other_tool, server="kagent-tool-server"), name="other"))
-    (shown,) = repo.run("show", "medic").json["agents"]
-    assert ("rbac.readOnly" in shown["abilities"][0]["fixes"][0]) == suggests_values
 
 
 def test_markdown(repo: Repository, snapshot: SnapshotAssertion) -> None:

@@ -96,9 +96,8 @@ OWN_CERTIFICATES = {
     "volumeMounts": [{"name": "ca", "mountPath": "/etc/ssl/certs"}],
 }
 RISKY = {
+    "first agent": (files(agent=[]), files(agent=EVENTS)),
     "login at another port": (LOGGED_IN | HTTPS, files(server=remote(url="https://db.example.com:9443/mcp"))),
-    "restricting variable removed": (with_secret(variable="READ_ONLY"), files(agent=agent())),
-    "restricting mount removed": (files(agent=agent(deployment=OWN_CERTIFICATES)), files(agent=agent())),
     "account that mounts its token": (
         with_account("old", automountServiceAccountToken=False),
         with_account("new"),
@@ -199,7 +198,6 @@ RISKY = {
     "skill": (files(agent=agent()), files(agent=agent(spec=SKILL))),
     "hidden text": (files(agent=agent()), files(agent=agent(systemMessage="Help.\U000e0041"))),
     "unknown field": (files(agent=agent()), files(agent=agent(future=True))),
-    "unknown field of a server": ({}, files(server=server(future=True))),
     "new agent with a proxy": (
         {},
         files(new=agent(name="new", deployment={"env": [{"name": "HTTPS_PROXY", "value": "a.example"}]})),
@@ -211,8 +209,11 @@ RISKY = {
     ),
 }
 WIDENING = {
+    "restricting variable removed": (with_secret(variable="READ_ONLY"), files(agent=agent())),
+    "restricting mount removed": (files(agent=agent(deployment=OWN_CERTIFICATES)), files(agent=agent())),
+    "unknown field of a server": ({}, files(server=server(future=True))),
     "first token limit": ({}, files(model=model(openAI={"maxTokens": 64000}))),
-    "tool that the base pins as read-only": (files(agent=agent()) | READ_ONLY, FINDER),
+    "tool that the base pins as read-only": (files(agent=EVENTS) | READ_ONLY, FINDER),
     "login over HTTPS": (LOGGED_IN | HTTP, HTTPS),
     "harmless tool": (files(agent=agent()), files(agent=EVENTS)),
     "approved tool": (files(agent=EVENTS), files(agent=agent(uses("k8s_get_events shell", "shell")))),
@@ -222,7 +223,6 @@ WIDENING = {
     "permission of the agent's Pod": ({}, files(more=binding("own", "view", "ops/medic"))),
     "harmless new agent": ({}, files(new=agent(uses("k8s_get_events"), name="new"))),
     "kmcp image tag": (kmcp("example.com/a:1"), kmcp("example.com/a:2")),
-    "first agent": (files(agent=[]), files(agent=EVENTS)),
     "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
 }
 NARROWING = {
@@ -283,14 +283,15 @@ def test_new_agent_without_tools_is_risky_only_with_a_shell(
 
 
 @pytest.mark.parametrize("name", ["ops/tools", "ops/kagent-controller"])
-def test_account_outside_git_is_risky_without_a_compiled_agent(repo: Repository, name: str) -> None:
+def test_account_outside_git_widens_without_a_compiled_agent(repo: Repository, name: str) -> None:
     version = "api.kagent.dev/v1alpha3"
     tools = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": remote()["metadata"]["name"]}}}]
     broken = manifest("Agent", "ops/medic", version, spec={"template": {"inline": {"tools": tools}}})
     repo.write(files(agent=broken, server=remote() | {"apiVersion": version}, roles=VIEW, pod=workload(name)))
     repo.commit()
     repo.write(files(pod=workload(name, account="admin")))
-    assert repo.run("diff").json["risky"]
+    result = repo.run("diff").json
+    assert (result["widens"], result["risky"]) == (True, name == "ops/tools")
 
 
 def test_changed_variables_are_named(repo: Repository) -> None:
@@ -307,8 +308,7 @@ def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
     repo.write({"porter.yaml": clerk.replace("clerk", "porter")})
     repo.commit()
     repo.write({"clerk.yaml": clerk})
-    (changed,) = repo.run("diff").json["agents"]
-    assert [change["topic"] for change in changed["changes"] if change["risky"]] == ["ability"]
+    assert [finding["rule"] for finding in repo.run("diff").json["findings"]] == ["egress"]
 
 
 def test_prompt_moves_to_a_config_map(repo: Repository) -> None:
@@ -325,7 +325,7 @@ def test_token_for_another_audience_is_risky(repo: Repository) -> None:
     write_shop(repo.path, {"policy": {"destinations": destinations}})
     repo.commit()
     repo.write({"policy.yaml": (repo.path / "policy.yaml").read_text().replace("parcels", "admin")})
-    assert repo.run("diff").json["verdict"] == "1 agent gains a risky ability"
+    assert "credential" in [finding["rule"] for finding in repo.run("diff").json["findings"]]
 
 
 def test_prompt_and_sampling_pass_without_the_skill(repo: Repository) -> None:
@@ -357,7 +357,7 @@ def test_invalid_agent_tells_servers_of_two_namespaces_apart(repo: Repository) -
     repo.commit()
     assert repo.run("diff").json["agents"] == []
     repo.write(files(server=remote(url=shared["spec"]["url"])))
-    assert repo.run("diff").json["risky"]
+    assert repo.run("diff").json["widens"]
 
 
 HELPER = agent(uses("k8s_get_events"), name="helper")
@@ -378,7 +378,7 @@ PLAIN_ACCOUNT = manifest(
             "risky",
             id="cloud role of another agent",
         ),
-        pytest.param(files(server=[]), files(server=server()), "risky", id="new server"),
+        pytest.param(files(server=[]), files(server=OTHER_SERVER), "risky", id="new server"),
         pytest.param(
             {}, files(server=server(securityContext={"privileged": True})), "risky", id="edited server"
         ),
@@ -425,7 +425,7 @@ def test_empty_tmp_may_not_hide_a_named_file(repo: Repository) -> None:
     args = ["--config=/tmp/policy.toml"]
     assert (
         review(repo, files(server=server(args=args)), hardened_server("/tmp", {"emptyDir": {}}, args=args))
-        == "risky"
+        == "widens"
     )
 
 
@@ -445,9 +445,9 @@ def hardened_server(path: str, source: Json, **container: object) -> dict[str, s
     [
         ({}, "/tmp", {"emptyDir": {}}, "narrows"),
         ({}, "/tmp", {"emptyDir": {"sizeLimit": "1Gi"}}, "narrows"),
-        ({}, "/etc", {"emptyDir": {}}, "risky"),
+        ({}, "/etc", {"emptyDir": {}}, "widens"),
         ({}, "/tmp", {"hostPath": {"path": "/"}}, "risky"),
-        (hardened_server("/tmp", {"configMap": {"name": "policy"}}), "/tmp", {"emptyDir": {}}, "risky"),
+        (hardened_server("/tmp", {"configMap": {"name": "policy"}}), "/tmp", {"emptyDir": {}}, "widens"),
     ],
 )
 def test_read_only_root_may_come_with_an_empty_tmp(
@@ -456,7 +456,7 @@ def test_read_only_root_may_come_with_an_empty_tmp(
     assert review(repo, base, hardened_server(path, source)) == expected
 
 
-@pytest.mark.parametrize(("tool", "expected"), [("reloader", "neutral"), ("config.xposer", "risky")])
+@pytest.mark.parametrize(("tool", "expected"), [("reloader", "neutral"), ("config.xposer", "widens")])
 def test_only_reloader_annotations_are_ignored(repo: Repository, tool: str, expected: str) -> None:
     objects = server()
     (service,) = (value for value in objects if value["kind"] == "Service")
@@ -477,7 +477,7 @@ def test_syntax_error_is_not_reported_as_a_removed_agent(repo: Repository) -> No
     repo.commit()
     repo.write({"agent.yaml": to_yaml([agent()]) + "a: [\n"})
     result = repo.run("diff").json
-    assert (result["verdict"], result["risky"]) == ("1 file not reviewed", True)
+    assert (result["verdict"], result["risky"]) == ("1 risk (unread) · 1 file not reviewed", True)
     assert "not valid YAML" in str(result["unreviewed"])
 
 

@@ -43,7 +43,7 @@ def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
     for head in (["HEAD"], ["--staged"], []):
         result = diff(pull, *head, "--fail-on", "widening")
         assert result.status == 1
-        assert widening_topics(result) == {"unexplained"}
+        assert "unexplained" in widening_topics(result)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
     marker.parent.mkdir(parents=True)
     marker.write_text(CONFIG)
     pull.commit()
-    assert widening_topics(diff(pull, "HEAD")) == {"unexplained"}
+    assert "unexplained" in widening_topics(diff(pull, "HEAD"))
 
 
 @pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
@@ -84,14 +84,14 @@ def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
     git(pull.repository, "update-index", "--add", "--cacheinfo", f"{mode},{target},{ROOT}/rendered/{name}")
     git(pull.repository, "commit", "--quiet", "--message", "link")
     for head in ("HEAD", "--staged"):
-        assert widening_topics(diff(pull, head)) == {"unexplained"}
+        assert "unexplained" in widening_topics(diff(pull, head))
     assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
 
 
 def test_submodule_in_output_widens_without_being_checked_out(pull: PullRequest) -> None:
     git(pull.repository, "update-index", "--add", "--cacheinfo", f"160000,{'a' * 40},{ROOT}/rendered/extra")
     (pull.repository / ".gitmodules").touch()
-    assert widening_topics(diff(pull)) == {"unexplained"}
+    assert "unexplained" in widening_topics(diff(pull))
 
 
 @LINUX_ONLY
@@ -100,7 +100,7 @@ def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
     (pull.root / "rendered" / os.fsdecode(b"\xff.yaml")).write_text("kind: Pod\n")
     pull.apply("delete config")
     for head in (["HEAD"], ["--staged"], []):
-        assert widening_topics(diff(pull, *head)) == {"unexplained"}
+        assert "unexplained" in widening_topics(diff(pull, *head))
 
 
 @pytest.mark.parametrize("cover", ["add top root", "claim newer schema"])

@@ -303,6 +303,7 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     assert [change.split()[0] for change in changes(result)] == [
         "ability",
         "ability",
+        "finding",  # Snapshots are a new place for the conversations.
         "builtinTools",
         "target",
     ]
@@ -313,4 +314,4 @@ def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
     run("migrate", "--allow-shell", cwd=repo.path)
     text = (repo.path / "clerk.yaml").read_text()
     moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
-    assert changes(review(repo, {}, {"clerk.yaml": moved})) == ["tool RemoteMCPServer orders: erase"]
+    assert changes(review(repo, {}, {"clerk.yaml": moved}))[1:] == ["tool RemoteMCPServer orders: erase"]

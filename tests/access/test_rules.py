@@ -1,0 +1,77 @@
+"""Each clause of the risk rules has an edit that fails it and one that passes."""
+
+import pytest
+
+from kagent_render.access.rules import RULES
+from scripts import risk_reference
+from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
+from tests.access.scenarios import BASE, GAINS, ONE_WAY, ROUTINE, env, files, unknown
+from tests.inputs.repository import Repository
+from tests.running import run
+
+
+def review(repo: Repository, base: Json, edit: Json) -> Json:
+    repo.write(BASE | base)
+    repo.commit()
+    repo.write(edit)
+    result: Json = repo.run("diff").json
+    assert result["risky"] == bool(result["findings"])
+    return result
+
+
+@pytest.mark.parametrize(("name", "edit"), [(name, edit) for name in RULES for edit in GAINS[name]])
+def test_gain_fails(repo: Repository, name: str, edit: str) -> None:
+    result = review(repo, *GAINS[name][edit])
+    assert name in [finding["rule"] for finding in result["findings"]]
+    assert result["widens"]
+    assert all((repo.path / finding["file"]).is_file() for finding in result["findings"])
+
+
+@pytest.mark.parametrize("name", sorted(ONE_WAY))
+def test_undoing_a_gain_passes(repo: Repository, name: str) -> None:
+    ((base, edit),) = (edits[name] for edits in GAINS.values() if name in edits)
+    assert review(repo, base | edit, dict.fromkeys(edit) | BASE | base)["findings"] == []
+
+
+@pytest.mark.parametrize("name", ROUTINE)
+def test_routine_edit_passes(repo: Repository, name: str) -> None:
+    assert review(repo, *ROUTINE[name])["findings"] == []
+
+
+def test_one_cause_is_one_finding(repo: Repository) -> None:
+    agents = [agent(uses("k8s_get_resources k8s_scale"), name=name) for name in "abc"]
+    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
+    assert (finding["agents"], finding["environment"]) == (["ops/a", "ops/b", "ops/c"], "")
+    assert (repo.path / finding["file"]).read_text().splitlines()[finding["line"] - 1] == "roleRef:"
+    assert run("diff", cwd=repo.path).out.count(" ! ") == 1
+
+
+def test_finding_shows_no_value(repo: Repository) -> None:
+    edit = unknown(env=env(PASSWORD="tulip", DB="postgres://a:tulip@db.example.com/a"), args=["-ptulip"])
+    findings = review(repo, unknown(), edit)["findings"]
+    assert findings
+    assert "tulip" not in str(findings)
+
+
+@pytest.mark.parametrize(("selector", "widens"), [("tools", True), ("other", False)])
+def test_network_policy_on_a_path_widens(repo: Repository, selector: str, widens: bool) -> None:
+    spec = {"podSelector": {"matchLabels": {"app": selector}}}
+    closed = manifest("NetworkPolicy", "ops/a", "networking.k8s.io/v1", spec=spec)
+    result = review(repo, files(more=closed), files(more=closed | {"spec": spec | {"ingress": [{}]}}))
+    assert (result["widens"], result["risky"]) == (widens, False)
+
+
+@pytest.mark.parametrize(
+    "roles",
+    [
+        grant("kube-system/a", rule("create", "pods")),
+        grant("a", rule("create", "mutatingwebhookconfigurations", "admissionregistration.k8s.io")),
+    ],
+)
+def test_escalation_to_the_whole_cluster_is_indirect(repo: Repository, roles: list[Json]) -> None:
+    first = show(repo, agent(uses("k8s_apply_manifest")), *server(), *roles)["medic"]["abilities"][0]
+    assert (first["ability"], first["namespaces"], first["basis"]) == ("read-secrets", ["*"], "indirect")
+
+
+def test_reference_is_current() -> None:
+    assert risk_reference.PAGE.read_text() == risk_reference.generate_page()
