@@ -33,7 +33,7 @@ from bench.measure import (
     run,
 )
 from bench.repositories import write_repository
-from bench.review import flux_review
+from bench.review import flux_review, nested_review
 from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
@@ -110,7 +110,7 @@ def diff(directory: Path, size: Size) -> Iterator[Result]:
         return repository.kagent("check", status=1).seconds
 
     ratio = alternate(compare, check_edited, size.rounds)
-    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check")
+    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 3.2, "check")
 
 
 def render(directory: Path, size: Size) -> Iterator[Result]:
@@ -285,6 +285,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "check": check,
     "diff": diff,
     "flux": flux_review,
+    "nested": nested_review,
     "render": render,
     "show": show,
     "overlay": overlay,

@@ -30,6 +30,8 @@ from kagent_render.sources.releases import RemoteChart
 
 _CHART_LAYER: Final = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
 _MAX_BYTES: Final = 32 * MIB
+_MAX_DEPTH: Final = 50
+_MAX_EVENTS: Final = 500_000
 _CONTEXT: Final = FetchContext(
     limits=SizeLimits(archive=_MAX_BYTES), timeouts=Timeouts(body=60, retry_window=2)
 )
@@ -70,10 +72,10 @@ def download_chart(chart: RemoteChart, settings: OciConfig, *, anonymous: bool) 
 def _download_from_index(chart: RemoteChart) -> bytes:
     """Download a chart as described in https://helm.sh/docs/topics/chart_repository/."""
     try:
-        index = yaml.load(_get(f"{chart.repository}/index.yaml"), yaml.CBaseLoader)  # noqa: S506 (only strings)
+        versions = _read_versions(_get(f"{chart.repository}/index.yaml"), chart.name)
     except (yaml.YAMLError, RecursionError):
         raise fetch_error("the repository's index is not valid YAML", "check the repository's URL") from None
-    entries = {str(get_field(entry, "version")): entry for entry in get_list(index, "entries", chart.name)}
+    entries = {str(get_field(entry, "version")): entry for entry in versions}
     entry = entries.get(chart.version) or entries[_choose_version(chart, entries)]
     with translate_errors(parse_origin(chart.repository) or ""):
         archive = _get(urljoin(f"{chart.repository}/", str(get_field(entry, "urls", 0))))
@@ -83,6 +85,25 @@ def _download_from_index(chart: RemoteChart) -> bytes:
             "the archive does not have the digest in the index", "report this to the repository's operator"
         )
     return archive
+
+
+def _read_versions(index: bytes, name: str) -> list[object]:
+    """Return one chart's entries in an index. Loading all of a large index would take gigabytes."""
+    depth, key, events = 0, None, list[yaml.Event]()
+    for event in yaml.parse(index, yaml.CBaseLoader):
+        depth += isinstance(event, yaml.CollectionStartEvent)
+        if depth > _MAX_DEPTH or len(events) > _MAX_EVENTS:
+            raise fetch_error("the repository's index is too large", "commit the chart to this repository")
+        # The keys at depth 2 are those of `entries`.
+        if depth == 2 and isinstance(event, yaml.ScalarEvent):
+            key = event.value
+        elif depth > 2 and key == name:
+            events.append(event)
+        depth -= isinstance(event, yaml.CollectionEndEvent)
+        if events and depth == 2:
+            stream = [yaml.StreamStartEvent(), yaml.DocumentStartEvent(), *events, yaml.DocumentEndEvent()]
+            return get_list(yaml.load(yaml.emit(stream, Dumper=yaml.CSafeDumper), yaml.CBaseLoader))  # noqa: S506 (only strings)
+    return []
 
 
 def _get(url: str) -> bytes:

@@ -220,10 +220,18 @@ class Builder:
             )
         for index, text in enumerate(build.texts):
             for built in self._parse(text, candidate, variables):
-                name = NAME_HASH.sub("", built.ref.name or "")
-                paths = (
-                    sources[built.ref.kind, built.ref.namespace, name] or sources[built.ref.kind, "*", name]
-                )
+                # Files have the name with its variables. Asking kustomize for the file takes another build.
+                ref = next(iter(parse_built(text, "")), built).ref if variables and "$" in text else built.ref
+                name = NAME_HASH.sub("", ref.name or "")
+                paths = sources[ref.kind, ref.namespace, name] or sources[ref.kind, "*", name]
+                if not paths and self._finder.for_inventory:
+                    paths = sorted(
+                        {
+                            document.path
+                            for document in written
+                            if document.ref.kind == ref.kind and ref.kind not in ("ConfigMap", "Secret")
+                        }
+                    )
                 path = (
                     paths[0]
                     if len(paths) == 1

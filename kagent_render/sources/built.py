@@ -13,10 +13,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Source
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import BuildOrigin, Document
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields
-from kagent_render.sources.checkout import Checkout, resolve_path
+from kagent_render.sources.checkout import Checkout, read_shared, resolve_path
 from kagent_render.sources.selectors import may_select
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
@@ -43,7 +43,7 @@ def split_stream(output: str) -> list[str]:
 def parse_built(text: str, path: str) -> list[Document]:
     """Parse one built YAML document that came from the project's file `path`, or raise `BuildError`."""
     try:
-        parsed = read_yaml(text.encode(), strict=False)
+        parsed = read_shared(text.encode())
     except YAMLInvalidError as error:
         message = f"an object that is built from this file is not valid YAML: {error.message}"
         hint = "check the values that are substituted into it"
@@ -156,9 +156,7 @@ class SourceTrace(BuildOrigin):
 
 def _parse_patches(path: str, data: bytes) -> list[Document]:
     try:
-        return [
-            Document(path, document.value, document.locator) for document in read_yaml(data, strict=False)
-        ]
+        return [Document(path, document.value, document.locator) for document in read_shared(data)]
     except YAMLInvalidError:
         return []
 

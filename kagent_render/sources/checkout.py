@@ -10,11 +10,11 @@ import posixpath
 import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Final, Protocol
 
 from kagent_render.common.formats.document import Document
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
 
@@ -194,6 +194,12 @@ class Checkout:
         if is_within(path, self.root):
             return self._project, path[len(self.root) :].lstrip("/")
         return self._repository, path
+
+
+@lru_cache(maxsize=4096)
+def read_shared(data: bytes) -> list[YAMLDocument]:
+    """Parse YAML leniently, once for all builds and both versions. Callers must not modify the result."""
+    return read_yaml(data, strict=False)
 
 
 def _parse_leniently(path: str, data: bytes) -> list[Document]:

@@ -1,8 +1,9 @@
 """List the objects that a version of a repository would deploy, and the gaps in that list.
 
 Building everything would be slow, so the search starts from the manifests as they are written. It builds a
-source if that mentions kagent, if an agent's references lead into it, or if it differs between the compared
-versions. It repeats this until nothing new turns up. All paths are relative to the repository.
+source if that mentions kagent, if an agent's references lead into it, if it may hold a role or a route on an
+agent's path, or if it differs between the compared versions. It repeats this until nothing new turns up. All
+paths are relative to the repository.
 
 A source (see `kinds.py`) is a plain file, a kustomize build or a Helm release. A deployer is a Flux or
 Argo CD object that defines one. A gap is a source that failed to build, or a file that may deploy agents in a
@@ -77,6 +78,7 @@ class Inventory:
             checkout, Finder(checkout, {}, is_skipped, for_inventory=True), is_skipped, fetch
         )
         self._reached: set[Document] = set()
+        self._needs = Needs(set(), [], set())
         self._releases: list[HelmSource] = []
         self._is_indexed = False
         self._discover([HelmSource(self.context, label, release) for label, release in listed])
@@ -106,7 +108,7 @@ class Inventory:
         for source in self.sources:
             if source.matters:
                 relevant |= source.inputs
-                gaps += source.list_gaps(self._reached)
+                gaps += source.list_gaps(self._needs)
         finder = UnreadFinder(self.checkout, self.unread, relevant, self._reached)
         gaps += map(finder.check_file, self.unread)
         gaps += map(finder.check_skipped, self.unreadable.values())
@@ -132,21 +134,31 @@ class Inventory:
         """Return the `Source.identity` of everything that is known so far, whether built or not."""
         return {source.identity for source in (*self.sources, *self._releases)}
 
-    def complete(
-        self, is_changed: Callable[[Source], bool] = lambda _: False, other: Inventory | None = None
+    def complete(self) -> None:
+        """Build the sources that can matter."""
+        while self.build_next():
+            pass
+
+    def build_next(
+        self, other: Inventory | None = None, is_changed: Callable[[Source], bool] = lambda _: False
     ) -> bool:
-        """Build the sources that can matter, here or in the `other` version. Return whether any was new."""
-        progressed = False
-        while pending := self._choose(is_changed, other):
-            progressed = True
-            for source in pending:
-                self._build(source)
-        return progressed
+        """Build what is now known to matter, here or in the `other` version. Return whether there was any."""
+        pending = self._choose(is_changed, other)
+        for source in pending:
+            self._build(source)
+        return bool(pending)
 
     def _discover(self, listed: Sequence[Source]) -> None:
         """Find the outermost sources. Flux and Argo CD come first, since they say how the rest is built."""
         context, finder = self.context, self.context.finder
         local = [candidate for candidate in finder.all_candidates if not finder.is_foreign(candidate)]
+        # A build of the whole repository includes all others, so find out first whether it is broken.
+        for candidate in [build for build in local if build.scans_repository]:
+            trial = KustomizeSource(context, candidate, None)
+            trial.build()
+            if not trial.is_built:
+                local.remove(candidate)
+                self._add_build(candidate, None)
         for candidate in finder.outermost(local):
             if candidate.deployer or finder.children(candidate):
                 self._add_build(candidate, None)
@@ -221,7 +233,7 @@ class Inventory:
                 return
             for source in pending:
                 # No references have been followed yet, so this asks only whether it mentions kagent.
-                source.matters = source.is_needed(Needs(set(), [], set()))
+                source.matters = source.is_needed(self._needs)
                 self._build(source)
 
     def _list_unreleased_charts(self) -> list[HelmSource]:
@@ -262,7 +274,7 @@ class Inventory:
     def _choose(self, is_changed: Callable[[Source], bool], other: Inventory | None) -> list[Source]:
         """Mark the sources that matter, and return those to build next."""
         self._index()
-        needs = self._find_needs()
+        needs = self._needs = self._find_needs()
         # If only one version built a source, its objects would seem to be added or removed.
         theirs = {source.label: source for source in other.sources if source.is_tried} if other else {}
         chosen = []
@@ -275,7 +287,12 @@ class Inventory:
             if source.is_tried:
                 continue
             # An edit alone does not justify downloading a chart.
-            if source.matters or twin or (not source.is_remote and is_changed(source)):
+            if (
+                source.matters
+                or twin
+                or source.may_affect(needs)
+                or (not source.is_remote and is_changed(source))
+            ):
                 chosen.append(source)
         # A release is read again once the sources of its definition, repository and values have been built.
         first = []
@@ -300,7 +317,38 @@ class Inventory:
             self._reached,
             [words for words in map(split_words, names) if words],
             set(self._find_server_releases()),
+            self._find_targets(),
+            self._find_namespaces(),
         )
+
+    def _find_targets(self) -> set[str]:
+        """Return `Needs.targets`."""
+        graph = self.context.graph
+        names = {name for _, name in graph.dead_ends}
+        for reference in (*graph.missing, *(document.ref for document in self._reached)):
+            if reference.kind in (
+                "Service",
+                "ServiceAccount",
+                "MCPServer",
+                "Gateway",
+                "HTTPRoute",
+                "Role",
+                "ClusterRole",
+            ):
+                names.add(reference.name or "")
+        # Kubernetes defines these, and they are common words.
+        return names - {"", "default", "view", "edit", "admin", "cluster-admin"}
+
+    def _find_namespaces(self) -> set[str]:
+        """Return `Needs.namespaces`. Any role in a namespace may allow taking over the accounts there."""
+        found = list({document.ref.namespace or DEFAULT_NAMESPACE for document in self._reached})
+        bindings = [document for document in self.context.owners if document.ref.kind == "RoleBinding"]
+        for namespace in found:
+            for binding in bindings:
+                target = binding.ref.namespace
+                if target and target not in found and namespace in repr(binding.value.get("subjects")):
+                    found.append(target)
+        return set(found)
 
     def _find_server_releases(self) -> Iterator[str]:
         """Yield the labels of the releases that may provide the Services at which MCP routes end."""
@@ -363,7 +411,6 @@ def complete_both(base: Inventory, head: Inventory) -> None:
             re.findall(r"(?<![\w{])\w+", b"\n".join(lines).replace(b": {", b": ").decode(errors="replace"))
         )
 
-    @cache
     def is_changed(source: Source) -> bool:
         if source.identity not in base_identities or any(
             has_changed(base, head, path) for path in source.inputs
@@ -372,8 +419,11 @@ def complete_both(base: Inventory, head: Inventory) -> None:
         # A Flux variable is defined in another source, so any edited line that names it counts.
         return any(name in list_edited_words() for name in source.list_variables())
 
-    base_identities = base.list_identities()
-    head.complete(is_changed)
-    # Each version builds what the other did, which may reveal more references. Repeat until neither does.
-    while base.complete(other=head) and head.complete(is_changed, base):
-        pass
+    while True:
+        # Each version builds what the other did, which may reveal more references.
+        while head.build_next(base) | base.build_next(head):
+            pass
+        # Only now can identities be compared, because building a source changes those that it deploys.
+        base_identities = base.list_identities()
+        if not head.build_next(base, is_changed):
+            return

@@ -10,7 +10,7 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -34,11 +34,12 @@ from kagent_render.sources.parsing import (
     mentions_deployer,
     mentions_kagent,
     parse_values,
+    visible_text,
 )
 from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
-from kagent_render.sources.substitution import list_variables
+from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
 from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
@@ -64,6 +65,11 @@ _AGENT_VALUES: Final = re.compile(
     r"'(systemMessage|toolNames|modelConfig(Ref|Name)?|a2aConfig|remoteM(CP|cp)Servers?|kagent)':"
     r"|kagent\.dev/v\d|kagent-tool-server"
 )
+# Signs that a patch may point a Flux Kustomization at other files.
+_REDIRECTS: Final = re.compile(r"\b(Kustomization|Application)\b|spec[/.](path|source|components)")
+_ROLES: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
+_PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
+_VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
 _CLUSTER_STATE: Final = re.compile(rb"\blookup\b|\.Capabilities|\.Release\.(Is|Revision)")
 _READ_THE_DIFF: Final = "read the diff, and check what it does to agents"
 
@@ -105,11 +111,15 @@ class Needs:
         reached: The objects that they depend on, whether built or only written.
         names: The words of each name that nothing is known to provide.
         releases: The labels of the releases that may provide a missing Service.
+        targets: The names of the Services, accounts and roles in `reached`. Any object may point at these.
+        namespaces: The namespaces whose accounts an agent uses, or may be able to take over.
     """
 
     reached: set[Document]
     names: list[set[str]]
     releases: set[str]
+    targets: set[str] = field(default_factory=set)
+    namespaces: set[str] = field(default_factory=set)
 
 
 @dataclass
@@ -120,6 +130,7 @@ class Context:
         graph: The objects that are known so far.
         owners: The sources of each object in `graph`.
         candidates: The known kustomize builds, which may deploy ConfigMaps with Flux variables.
+        releases: The latest reading of each release, by its parent, definition and label.
     """
 
     checkout: Checkout
@@ -129,6 +140,7 @@ class Context:
     graph: ObjectGraph = field(default_factory=lambda: ObjectGraph(()))
     owners: dict[Document, list[Source]] = field(default_factory=dict)
     candidates: list[Candidate] = field(default_factory=list)
+    releases: dict[object, HelmSource] = field(default_factory=dict)
 
     def closeness(self, source: Source, document: Document) -> tuple[int, bool, int]:
         """Rank the copies of an object by how likely each is to be deployed together with `source`."""
@@ -143,6 +155,15 @@ class Context:
 def split_words(text: str) -> set[str]:
     """Return the words of a text. A name that a build assembles from parts consists of its inputs' words."""
     return set(re.findall(r"[a-z0-9]+", text.lower()))
+
+
+@lru_cache(maxsize=4096)
+def _split_names(data: bytes) -> frozenset[str]:
+    """Return everything in a file that could be a kind or a name."""
+    return frozenset(re.findall(r"\w[\w-]*", visible_text(data).decode(errors="replace")))
+
+
+_is_cluster_independent: Final = lru_cache(maxsize=256)(is_cluster_independent)
 
 
 class Source:
@@ -215,8 +236,12 @@ class Source:
         """Return whether the source may define an agent, or something that an agent refers to."""
         return not needs.reached.isdisjoint(self.objects)
 
-    def list_gaps(self, _reached: set[Document], /) -> list[Gap]:
-        """Return `gaps` with their final grants, given all the objects that agents depend on."""
+    def may_affect(self, _needs: Needs, /) -> bool:
+        """Return whether only a build can tell if the source has a role or a route on an agent's path."""
+        return False
+
+    def list_gaps(self, _needs: Needs, /) -> list[Gap]:
+        """Return `gaps` with their final grants, given all that agents depend on."""
         return self.gaps
 
     def guess_secrets(self, _graph: ObjectGraph, /) -> Iterator[Document]:
@@ -328,6 +353,7 @@ class KustomizeSource(Source):
         super().__init__(context, label or ".", candidate.path, parent, definition)
         self.candidate = candidate
         self._failure: Gap | None = None
+        self._own_objects: list[Document] = []
         self._options = candidate.deployer.options if candidate.deployer else {}
         self.identity = (
             self.label,
@@ -347,6 +373,34 @@ class KustomizeSource(Source):
                 # An inner kustomization may set any namespace, and None matches all of them.
                 moved = with_metadata(written, {"namespace": namespace})
                 self.objects.append(moved if candidate.plan.transforms else written)
+        self._own_objects = list(self.objects)
+        # Until it is built, the source stands for those that it deploys, so that a need for them builds it.
+        for inner in self._deferred:
+            self.inputs |= inner.plan.inputs
+            for path in sorted(inner.plan.resources):
+                self.objects += [
+                    with_metadata(written, {"namespace": None})
+                    for written in self.checkout.documents(path)
+                    if is_object(written)
+                ]
+
+    @cached_property
+    def _deferred(self) -> list[Candidate]:
+        """The builds that this one deploys, if their files are known without building it."""
+        builds = self.context.finder.descend(self.candidate) if self.parent else []
+        for build in builds if len(builds) > 1 else ():
+            plan = build.plan
+            if plan.errors or plan.dropped or not plan.resources or any("${" in path for path in plan.inputs):
+                return []
+            edits = [
+                {**as_mapping(value), "kind": None} for values in plan.rewritten.values() for value in values
+            ]
+            patches = [
+                self.checkout.peek(path) for path in plan.patches if path not in (*plan.rewritten, build.path)
+            ]
+            if _REDIRECTS.search(repr([edits, patches])):
+                return []
+        return builds[1:]
 
     @cached_property
     def _text(self) -> bytes:
@@ -354,6 +408,7 @@ class KustomizeSource(Source):
         options = repr(
             [edits, self._options.get("path"), get_field(self._options, "postBuild", "substitute")]
         )
+        options = re.sub(rf"{MARKER_PREFIX}\w+", "", options)  # Our own placeholder mentions kagent.
         return b"\n".join([options.encode(errors="replace"), *self._read_inputs()])
 
     @cached_property
@@ -368,7 +423,7 @@ class KustomizeSource(Source):
 
     def deploys_others(self) -> bool:
         """See `Source`."""
-        return any(map(find_deployers, self.objects))
+        return any(map(find_deployers, self.objects)) and not self._deferred
 
     def list_releases(self) -> list[HelmSource]:
         """Return the releases among `objects`, and those in the kustomizations' `helmCharts`."""
@@ -413,9 +468,38 @@ class KustomizeSource(Source):
             or any(name <= self._words for name in needs.names)
         )
 
+    def may_affect(self, needs: Needs, /) -> bool:
+        """See `Source`."""
+        values = self._read_variables()
+        names = _split_names(self._text) | _split_names(values)
+        if mentions_kagent(values) or _VARIABLE_KIND.search(self._text):
+            return True
+        if needs.reached and names & _ROLES:
+            return True
+        # The graph has the written objects, but a patch or a variable can point them at something else.
+        edits = [self.checkout.peek(path) for path in self.inputs - self.candidate.plan.resources]
+        edited = _split_names(b" ".join([self._text.partition(b"\n")[0], values, *edits]))
+        if not needs.targets.isdisjoint(edited):
+            return True
+        # A name such as `${APP}-mcp` has one part in the manifest, and another in a variable.
+        for before, after in set(_PARTIAL_NAME.findall(self._text.decode(errors="replace"))):
+            if any(f"{before}{name}{after}" in needs.targets for name in edited):
+                return True
+        return False
+
+    def _read_variables(self) -> bytes:
+        """Return the values that any known ConfigMap gives to the variables in `list_variables`."""
+        values, names = [], sorted(self.list_variables())
+        for reference in get_list(self._options, "postBuild", "substituteFrom"):
+            for copy in self.context.graph.find("ConfigMap", None, str(get_field(reference, "name"))):
+                values += filter(None, (get_field(copy.value, "data", name) for name in names))
+        return ascii(values).encode()
+
     def build(self) -> None:
         """See `Source`."""
         plan = self.candidate.plan
+        if self.inputs:
+            self.inputs, self.objects = set(plan.inputs), self._own_objects
         # A Flux or Argo CD path with no manifests here probably belongs to another repository.
         if (
             self.definition
@@ -452,14 +536,18 @@ class KustomizeSource(Source):
             self._failure = self.gaps[-1]
             # An object whose kind is a variable could be an agent, even if nothing mentions kagent.
             self.matters |= problems[0].reason is Reason.VARIABLE_UNRESOLVED and self.is_built
+        # A broken build of the whole repository is usually a test fixture. It must not claim every file.
+        if not self.is_built and self.candidate.scans_repository:
+            self.inputs, self.objects = set(), []
+            return
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
 
-    def list_gaps(self, reached: set[Document], /) -> list[Gap]:
+    def list_gaps(self, needs: Needs, /) -> list[Gap]:
         """See `Source`. A failed build grants the related objects as they are written, and its edits."""
         if self._failure is None:
             return self.gaps
-        plan = self.candidate.plan
+        plan, reached = self.candidate.plan, needs.reached
         units: list[object] = []
         built = {
             document.path
@@ -479,18 +567,12 @@ class KustomizeSource(Source):
             # The build hides what one object is, so it could be an agent.
             units = [self.checkout.peek(path) for path in self._failure.inputs]
         elif units or has_agents:
-            variables = [
-                get_field(document.value, "data", name)
-                for path in sorted(self._failure.inputs - self.inputs)
-                for document in self.checkout.documents(path)
-                for name in sorted(self.list_variables())
-            ]
             edits = [
                 self._list_edits(path)[0]
                 for path in sorted({document.path for document in reached} & plan.resources)
             ]
             options = {**self._options, "path": None}
-            units += [options, list(filter(None, variables)), *edits] if self.objects else [options]
+            units += [options, self._read_variables(), *edits] if self.objects else [options]
         return [replace(self._failure, grants=digest_units(units)), *self.gaps[1:]]
 
     def _add_other_repository(self) -> None:
@@ -574,7 +656,12 @@ def find_releases(context: Context, definition: Document, parent: Source | None)
     sources = []
     for release in read_releases(context.checkout, definition, find):
         names = ", ".join(dict.fromkeys(filter(None, (release.name, release.chart_name))))
-        sources.append(HelmSource(context, f"{definition.path} ({names})", release, parent, definition))
+        key = parent, definition, names
+        if key not in context.releases or context.releases[key].release != release:
+            context.releases[key] = HelmSource(
+                context, f"{definition.path} ({names})", release, parent, definition
+            )
+        sources.append(context.releases[key])
     return sources
 
 
@@ -698,7 +785,42 @@ class HelmSource(Source):
         if isinstance(self.release.chart, RemoteChart):
             is_listed = self.definition is None
             return is_listed or self._deploys_agents
+        return self._mentions_kagent or self._hides_target(needs.targets)
+
+    @cached_property
+    def _mentions_kagent(self) -> bool:
         return mentions_kagent(self._text)
+
+    @cached_property
+    def _names(self) -> set[str]:
+        """The kinds and names in the chart, its values and its patches."""
+        settings = ascii([self.release.name, self._values, self.release.flags, self.release.post_renderers])
+        return set().union(*map(_split_names, [settings.replace("\\n", " ").encode(), *self._read_inputs()]))
+
+    def _hides_target(self, targets: set[str]) -> bool:
+        """Return whether a local chart failed to build, and may give a role to an account on a path."""
+        has_failed = self.is_tried and not self.is_built and not self.is_remote
+        return has_failed and bool(self._names & _ROLES and self._names & targets)
+
+    def may_affect(self, needs: Needs, /) -> bool:
+        """See `Source`."""
+        if self.is_remote:
+            return False
+        if self.deploys_others() or any(
+            name in self._names or name.startswith(f"{self.release.name}-") for name in needs.targets
+        ):
+            return True
+        has_archive = any(path.endswith(".tgz") for path in self._chart_files)
+        if not needs.reached or not (has_archive or self._names & _ROLES):
+            return False
+        # A binding's subject is in the release's namespace, in one that the chart names, or in all of them.
+        namespace = self.release.namespace or "${"
+        return (
+            has_archive
+            or "${" in namespace
+            or not needs.namespaces.isdisjoint((namespace, *self._names))
+            or bool(re.search(rb"system:(serviceaccounts|authenticated)|aggregate-to", self._text))
+        )
 
     @cached_property
     def _deploys_agents(self) -> bool:
@@ -721,12 +843,13 @@ class HelmSource(Source):
             if mentions_kagent(data)
         )
 
-    def list_gaps(self, reached: set[Document], /) -> list[Gap]:
+    def list_gaps(self, needs: Needs, /) -> list[Gap]:
         """See `Source`. A release that only mentions kagent, or shares a namespace, grants nothing."""
         names = [self.release.chart_name, *(dependency.get("name") for dependency, _ in self._build.missing)]
         if (
             self._deploys_agents
-            or not reached.isdisjoint(self.objects)
+            or self._hides_target(needs.targets)
+            or not needs.reached.isdisjoint(self.objects)
             or any(_names_agents(str(name)) for name in names)
             or any(self.may_name(name) for _, name in self.context.graph.dead_ends)
         ):
@@ -814,13 +937,13 @@ class HelmSource(Source):
         """Record the ways in which the deployer's build could print objects that ours did not."""
         templates = [path for path in self._chart_files if self.checkout.find_chart(path) is not None]
         templates = [path for path in templates if not path.endswith("NOTES.txt")]
-        if not is_cluster_independent(map(self.checkout.peek, templates)):
+        if not _is_cluster_independent(tuple(map(self.checkout.peek, templates))):
             message = "the chart may render differently in the cluster, for example through `lookup` or `tpl`"
             helpers = [self.checkout.peek(path) for path in templates if "/_" in path]
             units: list[object] = []
             for path in filter(self._may_grant, templates):
                 text = self.checkout.peek(path)
-                if not is_cluster_independent([text, *helpers]):
+                if not _is_cluster_independent((text, *helpers)):
                     # Values may feed a branch that only the cluster takes.
                     units.append(
                         [

@@ -26,10 +26,10 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
 from kagent_render.sources.built import BuildError, build_diagnostic, parse_built
-from kagent_render.sources.checkout import Checkout, is_kustomization, resolve_path
+from kagent_render.sources.checkout import Checkout, is_kustomization, read_shared, resolve_path
 from kagent_render.sources.parsing import mentions_compiled_version, mentions_deployer
 from kagent_render.sources.programs import COPY, cache_build, run_builder
-from kagent_render.sources.secrets import blank_file, blank_secrets, blank_value, find_copies
+from kagent_render.sources.secrets import blank_file, blank_secrets, blank_value, find_copies, is_encrypted
 
 # kustomize accepts field names in any case, so these are in lower case.
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
@@ -174,11 +174,7 @@ class Planner:
     def _read(self, plan: BuildPlan) -> Document | None:
         name, line, column = self.checkout.to_project(plan.path), 1, 1
         try:
-            parsed = [
-                document
-                for document in read_yaml(self.checkout.read(plan.path), strict=False)
-                if document.value
-            ]
+            parsed = [document for document in read_shared(self.checkout.read(plan.path)) if document.value]
             if not parsed or isinstance(parsed[0].value, dict):
                 return Document(name, parsed[0].value, parsed[0].locator) if parsed else None
             message = "a kustomization must be a YAML mapping"
@@ -523,6 +519,8 @@ class KustomizeBuild:
         texts, plan = self._run(self._files), self._plan
         rewritten = {path: list(map(blank_value, values)) for path, values in plan.rewritten.items()}
         files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
+        # SOPS marks each value, so it takes no second build to see that none was copied.
+        has_copied_ciphertext = any("ENC[" in text and "\nsops:" not in text for text in texts)
         for path, data in files.items():
             if path in plan.secret_files:
                 files[path] = blank_file(data, is_env=plan.secret_files[path])
@@ -530,6 +528,7 @@ class KustomizeBuild:
                 b"Secret" in data
                 and (path in plan.resources or path in plan.patches)
                 and path not in rewritten
+                and (has_copied_ciphertext or not is_encrypted(data))
             ):
                 files[path] = blank_secrets(data.decode(errors="surrogateescape")).encode(
                     errors="surrogateescape"

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -57,9 +58,7 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
             return ParsedFile(
                 (), [replace(diagnostic, source=SourcePosition(path, error.line, error.column))]
             )
-        return ParsedFile(
-            (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
-        )
+        return ParsedFile((), [_describe_invalid_yaml(path, error, primary=primary, data=visible_text(data))])
     return ParsedFile(documents or (), (), mentions_deployer(data))
 
 
@@ -68,9 +67,7 @@ def is_unrelated_json(data: bytes) -> bool:
     if not may_contain_object(data):
         return True
     if not (
-        mentions_primary_group(data)
-        or mentions_deployer(data)
-        or _SUPPORTING_KIND.search(_visible_text(data))
+        mentions_primary_group(data) or mentions_deployer(data) or _SUPPORTING_KIND.search(visible_text(data))
     ):
         return True
     try:
@@ -95,7 +92,7 @@ def _as_note(diagnostic: Diagnostic) -> Diagnostic:
     return replace(diagnostic, reason=Reason.SOURCE_SKIPPED, severity=Severity.INFO, hint=hint)
 
 
-def _visible_text(data: bytes) -> bytes:
+def visible_text(data: bytes) -> bytes:
     """Roughly decode UTF-16, UTF-32 and YAML escapes, so that they cannot hide a word from a text search."""
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data += data.decode("utf-16", errors="replace").encode()  # keep the original, which may be UTF-32
@@ -106,13 +103,13 @@ def _visible_text(data: bytes) -> bytes:
 
 
 def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
-    text = _visible_text(data)
+    text = visible_text(data)
     return any(word in text for word in words)
 
 
 def mentions_kagent(data: bytes) -> bool:
     """Return whether a text names kagent or kube-agents, other than in the names of our programs."""
-    return bool(_KAGENT.search(_visible_text(data).lower()))
+    return bool(_KAGENT.search(visible_text(data).lower()))
 
 
 def may_contain_object(data: bytes) -> bool:
@@ -120,6 +117,7 @@ def may_contain_object(data: bytes) -> bool:
     return _mentions(data, (b"apiVersion", b"!!binary"))
 
 
+@lru_cache(maxsize=1024)  # Many releases share the values of one chart.
 def parse_values(data: bytes) -> object:
     """Return the data in a values file, or its bytes unless it is a single valid YAML document."""
     try:
@@ -141,7 +139,7 @@ def mentions_compiled_version(data: bytes) -> bool:
     Unlike `mentions_primary_group`, this ignores URLs, label keys, RBAC rules and other projects' groups,
     such as `triage.kagent.dev`.
     """
-    return mentions_primary_group(data) and bool(_COMPILED_VERSION.search(_visible_text(data)))
+    return mentions_primary_group(data) and bool(_COMPILED_VERSION.search(visible_text(data)))
 
 
 def mentions_agent(data: bytes) -> bool:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Final
+from weakref import WeakKeyDictionary
 
 from kagent_render import __version__
 from kagent_render.common.diagnostics.model import SourcePosition
@@ -40,6 +41,9 @@ _INSTALL_HINTS: Final = {
     "helm": "install Helm 3.16 or newer: https://helm.sh/docs/intro/install/",
 }
 
+_unstored: Final[WeakKeyDictionary[BuildCache, dict[object, list[str] | BuildError]]] = WeakKeyDictionary()
+"""Failures, and output that may hold a key. These stay in memory, for the other version of a review."""
+
 
 def cache_build(
     cache: BuildCache | None,
@@ -60,7 +64,14 @@ def cache_build(
     key = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()
     if cache and (stored := cache.get(key)):
         return list(json.loads(stored))
-    texts = list(map(blank_secrets, build()))
+    results = _unstored.setdefault(cache, {}) if cache else {}
+    if (key, position) not in results:
+        try:
+            results[key, position] = list(map(blank_secrets, build()))
+        except BuildError as error:
+            results[key, position] = error
+    if isinstance(texts := results[key, position], BuildError):
+        raise texts
     if cache and not any(map(find_key, texts)):
         cache.put(key, json.dumps(texts).encode())
     return texts

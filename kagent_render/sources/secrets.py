@@ -68,6 +68,19 @@ def blank_file(data: bytes, *, is_env: bool) -> bytes:
     return (_ASSIGNED_VALUE.sub(f"={_BLANK}", data.decode(errors="replace")) if is_env else _BLANK).encode()
 
 
+def is_encrypted(data: bytes) -> bool:
+    """Return whether a file consists of Secrets in which SOPS has encrypted every value."""
+    try:
+        secrets = list(map(as_mapping, yaml.load_all(data, yaml.CSafeLoader))) if b"ENC[" in data else [{}]
+    except (yaml.YAMLError, ValueError, RecursionError):
+        return False
+    for secret in secrets:
+        values = [*as_mapping(secret.get("data")).values(), *as_mapping(secret.get("stringData")).values()]
+        if not values or not all(str(value).startswith("ENC[") for value in values if value):
+            return False
+    return True
+
+
 def without_comments(text: str) -> str:
     """Return a comparison key for a YAML document that covers all its values but ignores comments."""
     try:
