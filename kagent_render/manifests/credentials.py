@@ -56,7 +56,7 @@ _SENSITIVE_NAME: Final = re.compile(
 )
 _PASSWORD_FIELD: Final = re.compile(
     r"(?i)(key|token|secret|pass|pwd|credentials?|auth|authorization|cookie|salt|dsn|webhook(_?url)?)$"
-    r"|_pat$|passw|passphrase"
+    r"|_pat$|passw|passphrase|(api_?keys|(^|api|auth|access)_?tokens)$"
 )
 _NAMING_FIELD: Final = re.compile(
     r"^(key|name|secretKey)$|(apiKey|existing|Pull|Cert)Secret(Key)?$|[a-z](Name|Ref|File)$|_(NAME|FILE)$"
@@ -64,6 +64,10 @@ _NAMING_FIELD: Final = re.compile(
 """Matches the fields that hold the name of a Secret, a key or a file instead of a credential."""
 _PUBLIC_FIELD: Final = re.compile(r"(?i)(image|digest|commit|sha256|(?<![a-z])tag|valuesKey|topologyKey)$")
 _PLACEHOLDER: Final = re.compile(r'"?(true|false|null|\$[{(]?[A-Z_.]+[)}]?|(var|local|data)\.[\w.]+)?"?')
+URL_QUERY_VALUE: Final = re.compile(
+    r"""((?<=[^\s&(])[?&][\w.%-]+=)(?!(?:true|false)\b|\(not|v\d+\.\d)[^\s&"']+"""
+)
+"""Matches a query parameter that is not a switch or a version. However short, its value may be a key."""
 _SUSPICIOUS_NAME: Final = "KEY"
 _SCHEME: Final = re.compile(r"(?:Bearer|Basic|Token|ApiKey)\s+", re.IGNORECASE)
 _REFERENCE_PREFIX: Final = re.compile(r"[./~$<{%]|\$|[a-z][a-z0-9+.-]*://|arn:|ssh-|\*", re.IGNORECASE)
@@ -138,14 +142,19 @@ def check_no_keys(document: Document) -> Diagnostic | None:
 def must_hide(name: str, value: str) -> bool:
     """Return whether a review must hide a setting's value. Images, flags, numbers and names are shown."""
     value, field = value[:_MAX_SCAN_LENGTH], re.split(r"[. ]", name.removesuffix(".value"))[-1]
-    if _KNOWN_FORMATS.search(value) or any(
-        _SENSITIVE_NAME.search(parameter) for parameter, _ in _parse_query(value)
+    if (
+        _KNOWN_FORMATS.search(value)
+        or URL_QUERY_VALUE.search(value)
+        or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in _parse_query(value))
     ):
         return True
     if re.search(r":[^\s:@]{1,200}@(tcp|unix)\(", value):  # the password in a MySQL address
         return True
     if _PLACEHOLDER.fullmatch(value) or _PUBLIC_FIELD.search(field):
         return False
+    # Database clients take a password after `-p`. Other programs take a port, a path or a patch.
+    if field == "-p":
+        return not re.fullmatch(r"\d{1,5}(:\d{1,5})?|[/{\[].*", value)
     # A password can be any text, so only its field gives it away.
     if _PASSWORD_FIELD.search(field) and not _NAMING_FIELD.search(field):
         return True

@@ -25,6 +25,7 @@ from kagent_render.review.facts import REDACTED, Fact
 from kagent_render.review.fields import FieldChange, combine, compare_objects, yaml_diff
 from kagent_render.review.model import SubjectSnapshot
 from kagent_render.review.sides import AgentVersion, Side
+from kagent_render.review.textdiff import hide_plugin_values
 from kagent_render.review.topics import Effect
 from kagent_render.review.wording import format_list
 from kagent_render.sources.built import with_default_namespace
@@ -393,6 +394,11 @@ def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str,
     # A short Secret could be guessed from its digest, so that is never shown.
     shown_old, shown_new = dict(old or {}), dict(new)
     has_new_values = shown_old.pop(_SECRET_DIGEST, None) != shown_new.pop(_SECRET_DIGEST, None)
+    if document.ref.kind == "AgentPlugin":
+        shown_old, shown_new = (
+            hide_plugin_values(shown_old, shown_old),
+            hide_plugin_values(shown_new, shown_old),
+        )
     kind, lines = ChangeKind.between(old, new), yaml_diff(shown_old, shown_new)
     return Change(
         topics.DEPENDENCY,

@@ -11,10 +11,11 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from difflib import Match, SequenceMatcher
-from typing import Final
+from typing import Any, Final
 
 from kagent_render.access.hidden import reveal
-from kagent_render.manifests.credentials import looks_like_credential, must_hide
+from kagent_render.common.formats.document import as_list, as_mapping
+from kagent_render.manifests.credentials import URL_QUERY_VALUE, looks_like_credential, must_hide
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000
@@ -35,6 +36,9 @@ Redactor = Callable[[Sequence[str]], list[str]]
 _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
+
+_LIST: Final = re.compile(r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(\[(?P<items>[^\[\]{]*)|#|$)""")
+_ITEM: Final = re.compile(r"""\s*(- +["']?|["'])(?P<value>[^\s"'{-](?:[^"':]|:(?=\S))*+)["']?,?( +#.*)?""")
 
 _ARN: Final = re.compile(r"\barn:aws[\w-]*:iam::\d{12}:[\w/.@+-]+")
 """The name of a cloud role, which a reviewer must see. Its colons do not separate settings from values."""
@@ -60,15 +64,16 @@ def unified_diff(before: str, after: str, redact: Redactor | None = None) -> tup
     return tuple(_format_hunks(old, new, redact or redact_lines))
 
 
-def config_diff(before: str, after: str) -> tuple[str, ...]:
+def config_diff(before: str, after: str, redact: Redactor | None = None) -> tuple[str, ...]:
     """Return the diff of two configuration files, which also hides the values of keys such as `password`."""
-    return unified_diff(reveal(before).rstrip("\n"), reveal(after).rstrip("\n"), redact_settings)
+    return unified_diff(reveal(before).rstrip("\n"), reveal(after).rstrip("\n"), redact or redact_settings)
 
 
 def redact_settings(lines: Sequence[str]) -> list[str]:
     """Hide the values that may be secret in lines of YAML, JSON, HCL or shell."""
     shown, variable, block_indent = [], "", None
-    for previous, line, checked in zip(("", *lines), lines, redact_lines(lines), strict=False):
+    without_queries = [URL_QUERY_VALUE.sub(r"\1(not shown)", line) for line in redact_lines(lines)]
+    for previous, line, checked in zip(("", *lines), lines, _hide_items(without_queries), strict=False):
         indent = len(line) - len(line.lstrip())
         if block_indent is not None and (indent > block_indent or not line.strip()):
             shown.append(REDACTED_LINE)
@@ -87,6 +92,38 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
                 break
         shown.append(_hide_flag_value(previous, text))
     return shown
+
+
+def hide_plugin_values(value: Any, old: Any, key: str = "") -> Any:
+    """Return an AgentPlugin without its configuration and literal variables. Mark those that `old` lacks."""
+    if key in ("config", "value"):
+        return "(not shown)" if value == old else "(changed, not shown)"
+    if isinstance(value, dict):
+        return {
+            name: hide_plugin_values(item, as_mapping(old).get(name), name) for name, item in value.items()
+        }
+    if isinstance(value, list):
+        return [hide_plugin_values(item, item if item in as_list(old) else None) for item in value]
+    return value
+
+
+def _hide_items(lines: Sequence[str]) -> Iterator[str]:
+    """Judge each plain item of a list as if it were the value of the list's key."""
+    key = ""
+    for line in lines:
+        text = line
+        item = _ITEM.fullmatch(line)
+        if item and must_hide(key, item["value"]) and not _ARN.search(line):
+            text = f"{line[: item.start('value')]}(not shown)"
+        for start in _LIST.finditer(line):
+            key = start["name"]
+            if any(
+                must_hide(key, word)
+                for word in re.findall(r"""[^\s"',]+""", _ARN.sub("", start["items"] or ""))
+            ):
+                text = f"{line[: start.start('items')]}(not shown)"
+                break
+        yield text
 
 
 def _hide_flag_value(previous: str, line: str) -> str:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, Patch
 from kagent_render.review.model import Unreviewed
 from kagent_render.review.sides import Side
-from kagent_render.review.textdiff import config_diff
+from kagent_render.review.textdiff import config_diff, redact_settings
 from kagent_render.sources.inventory import has_changed
 from kagent_render.sources.kinds import Gap
+from kagent_render.sources.units import COMMAND
 
 _SECRET_CONTENT: Final = re.compile(
     rb"""(?m)^[\s{]{0,3}["']?kind["']?: *["']?Secret\b"""
@@ -20,6 +22,13 @@ _SECRET_CONTENT: Final = re.compile(
     rb"""|(?s:kind["']? *[:=] *["']?Secret\b.*\bdata["']? *[:=]"""
     rb"""|\bdata["']? *[:=].*kind["']? *[:=] *["']?Secret\b)"""
 )
+_SECRET_LINE: Final = "(this line may be part of a Secret and is not shown)"  # noqa: S105
+_SECTIONS: Final = {
+    (".sh", ".bash", ".mk", "Makefile"): COMMAND,
+    (".tf", ".tofu"): re.compile(r'.+(\n(?!(resource|data|module|variable) "|locals \{).*)*'),
+    ("",): re.compile(r"(?m).+(\n(?!---\s*$).*)*"),
+}
+"""How to divide a file into commands, blocks or YAML documents, by the end of its name."""
 _SOURCE_FILE: Final = re.compile(
     r"(?i)(\.(ya?ml|json|tf|tofu|hcl|(j|lib)sonnet|\w*te?m?pl\w*|j2|cue|k|nix|pkl|(ba)?sh|mk|md|lock)|file)$"
 )
@@ -74,6 +83,34 @@ def _diff_file(base: Side, head: Side, path: str) -> Patch:
         return Patch("", kind, note="the file is binary or too large to show")
     # Any other file, such as `.env` or `.tfvars`, may consist of nothing but secrets.
     is_secret = any(path in side.inventory.secret_files for side in (base, head))
-    if is_secret or not _SOURCE_FILE.search(path) or _SECRET_CONTENT.search(old + b"\n" + new):
+    if is_secret or not _SOURCE_FILE.search(path):
         return Patch("", kind, note="the file may hold secrets, so it is not shown" if old != new else "")
-    return Patch("", kind, config_diff(old.decode(errors="replace"), new.decode(errors="replace")))
+    return Patch(
+        "",
+        kind,
+        config_diff(old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)),
+    )
+
+
+def _hide_secrets(path: str, lines: Sequence[str]) -> list[str]:
+    """Redact a file. Hide each document, block or command that defines a Secret, and its variables."""
+    text, shown = "\n".join(lines), redact_settings(lines)
+    if not _SECRET_CONTENT.search(text.encode()):
+        return shown
+    pattern = next(pattern for suffixes, pattern in _SECTIONS.items() if path.endswith(suffixes))
+    sections = list(pattern.finditer(text))
+    hidden = [section for section in sections if _SECRET_CONTENT.search(section[0].encode())]
+    # A script may also assemble a Secret from several commands, or from the arguments of a function.
+    is_scattered = pattern is COMMAND and not all(
+        re.search("<<|from-literal", part[0]) and part[0].count('"') % 2 == 0 for part in hidden
+    )
+    for section in hidden:
+        for name in re.findall(
+            r"(?:\b(?:var|local)\.|\$[{(]?(?!var\.|local\.)|\{\{-? *\$?)([\w@]+)", section[0]
+        ):
+            is_scattered |= name.isdigit() or name == "@"
+            definition = re.compile(rf'(?<![\w.-]){name}(" *\{{| *[:?+]?=| in )')
+            hidden += [other for other in sections if other not in hidden and definition.search(other[0])]
+        first, count = text.count("\n", 0, section.start()), section[0].count("\n") + 1
+        shown[first : first + count] = [_SECRET_LINE] * count
+    return shown if hidden and not is_scattered else [_SECRET_LINE] * len(lines)

@@ -151,14 +151,7 @@ class Inventory:
     def _discover(self, listed: Sequence[Source]) -> None:
         """Find the outermost sources. Flux and Argo CD come first, since they say how the rest is built."""
         context, finder = self.context, self.context.finder
-        local = [candidate for candidate in finder.all_candidates if not finder.is_foreign(candidate)]
-        # A build of the whole repository includes all others, so find out first whether it is broken.
-        for candidate in [build for build in local if build.scans_repository]:
-            trial = KustomizeSource(context, candidate, None)
-            trial.build()
-            if not trial.is_built:
-                local.remove(candidate)
-                self._add_build(candidate, None)
+        local = self._list_local_builds()
         for candidate in finder.outermost(local):
             if candidate.deployer or finder.children(candidate):
                 self._add_build(candidate, None)
@@ -191,6 +184,18 @@ class Inventory:
                     self._build(source)
         self._build_deployers()
         self.sources += self._list_unreleased_charts()
+
+    def _list_local_builds(self) -> list[Candidate]:
+        """Return this repository's builds. Set aside a broken one that would include all the others."""
+        finder = self.context.finder
+        local = [candidate for candidate in finder.all_candidates if not finder.is_foreign(candidate)]
+        for candidate in [build for build in local if build.scans_repository]:
+            trial = KustomizeSource(self.context, candidate, None)
+            trial.build()
+            if not trial.is_built:
+                local.remove(candidate)
+                self._add_build(candidate, None)
+        return local
 
     def _may_be_manifest(self, path: str) -> bool:
         if not path.endswith(MANIFEST_SUFFIXES) or self.checkout.find_chart(path) is not None:
@@ -311,7 +316,8 @@ class Inventory:
         names = {name for _, name in graph.dead_ends}
         for reference in graph.missing:
             # A generator or a name prefix may produce these under a name that no manifest has.
-            if reference.kind in ("Secret", "ConfigMap"):
+            # `Source.settings` names the files of variables, which are not objects.
+            if reference.kind in ("Secret", "ConfigMap") and not reference.name.endswith(MANIFEST_SUFFIXES):
                 names.add(reference.name)
         return Needs(
             self._reached,

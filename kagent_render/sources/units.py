@@ -26,7 +26,7 @@ _COMMENT: Final = re.compile(rf"({_QUOTED})|\{{\{{-? ?/\*(?s:.*?)\*/ ?-?\}}\}}|(
 _CODE_TOKEN: Final = re.compile(
     rf"(?m)(?:#(?![A-Z]\w*:)|//).*|/\*(?s:.*?)\*/|({_HEREDOC}|{_QUOTED}|[\w.-]+|\S|\n)"
 )
-_COMMAND: Final = re.compile(rf"""(?m)(?:{_HEREDOC}|\\\n|\|\n|=\([^()]*\)|{_QUOTED}|(?<=[ =])'[^']*'|.)+""")
+COMMAND: Final = re.compile(rf"""(?m)(?:{_HEREDOC}|\\\n|\|\n|=\([^()]*\)|{_QUOTED}|(?<=[ =])'[^']*'|.)+""")
 _SHELL_WORD: Final = re.compile(rf"(?m)({_HEREDOC}|\S+)")
 _WAIT_FLAG: Final = re.compile(r"\\\n|--(wait|atomic|debug|create-namespace|timeout[ =]\S+)(?!\S)")
 _INERT_KEYS: Final = ("sops", "syncPolicy", "ignoreDifferences", "dependsOn", "interval")
@@ -81,7 +81,7 @@ def strip_comments(text: str) -> str:
 
 def split_commands(path: str, text: str) -> Iterator[Unit]:
     """Yield the commands of a script, each with its continuation lines and here-documents."""
-    for command in _COMMAND.finditer(strip_comments(text)):
+    for command in COMMAND.finditer(strip_comments(text)):
         words = _SHELL_WORD.findall(_WAIT_FLAG.sub(" ", command[0]))
         yield Unit(path, [word if is_heredoc else word.replace('"', "") for word, is_heredoc in words])
 
