@@ -47,6 +47,15 @@ from kagent_render.sources.unread import UnreadFinder
 
 DEFAULT_NAMESPACE: Final = "kagent"
 
+_TARGET_KINDS: Final = (
+    "Service",
+    "ServiceAccount",
+    "MCPServer",
+    "Gateway",
+    "HTTPRoute",
+    "Role",
+    "ClusterRole",
+)
 _MAX_NESTING: Final = 20
 """A chart can generate an endless chain of Applications."""
 
@@ -331,17 +340,8 @@ class Inventory:
         """Return `Needs.targets`."""
         graph = self.context.graph
         names = {name for _, name in graph.dead_ends}
-        for reference in (*graph.missing, *(document.ref for document in self._reached)):
-            if reference.kind in (
-                "Service",
-                "ServiceAccount",
-                "MCPServer",
-                "Gateway",
-                "HTTPRoute",
-                "Role",
-                "ClusterRole",
-            ):
-                names.add(reference.name or "")
+        names.update(reference.name for reference in graph.missing if reference.kind in _TARGET_KINDS)
+        names.update(found.ref.name or "" for found in self._reached if found.ref.kind in _TARGET_KINDS)
         # Kubernetes defines these, and they are common words.
         return names - {"", "default", "view", "edit", "admin", "cluster-admin"}
 

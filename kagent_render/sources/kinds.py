@@ -472,7 +472,7 @@ class KustomizeSource(Source):
         """See `Source`."""
         values = self._read_variables()
         names = _split_names(self._text) | _split_names(values)
-        if mentions_kagent(values) or _VARIABLE_KIND.search(self._text):
+        if self.deploys_others() or mentions_kagent(values) or _VARIABLE_KIND.search(self._text):
             return True
         if needs.reached and names & _ROLES:
             return True
@@ -489,7 +489,7 @@ class KustomizeSource(Source):
 
     def _read_variables(self) -> bytes:
         """Return the values that any known ConfigMap gives to the variables in `list_variables`."""
-        values, names = [], sorted(self.list_variables())
+        values, names = list[object](), sorted(self.list_variables())
         for reference in get_list(self._options, "postBuild", "substituteFrom"):
             for copy in self.context.graph.find("ConfigMap", None, str(get_field(reference, "name"))):
                 values += filter(None, (get_field(copy.value, "data", name) for name in names))

@@ -57,6 +57,7 @@ _HELM_COMMAND: Final = re.compile(rb"(?i)\bhelm[)}]? +(?:\S+ +){0,4}?(?:install|
 _CHART_VALUES: Final = re.compile(r"kagent|kagent-tools|kmcp|(k8s|helm|istio|kgateway|promql)-agent")
 _ESCAPED_IMPORT: Final = re.compile(rb"""\bimport(str|bin)?\s*["'][^"'\n]*\\""")
 _FILE_NAME: Final = re.compile(rb"[\w./-]+")
+_NOT_VALUES: Final = ("mkdocs.yml", "mkdocs.yaml", "_test.yaml")  # Documentation, and helm-unittest's suites.
 _TERRAFORM: Final = (".tf", ".tofu", ".tfvars")
 # The types of Terraform resource that put objects into a cluster, and those that give an account its rights.
 _DEPLOYING_TYPE: Final = re.compile(
@@ -167,7 +168,7 @@ class UnreadFinder:
                 path,
                 "nothing in the repository builds this file",
                 _LIST_THE_CHART,
-                units=[data] if is_values else [],
+                units=[data] if is_values and not path.endswith(_NOT_VALUES) else [],
             )
             return replace(gap, content=parse_values(data), restricts=True)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
@@ -193,7 +194,12 @@ class UnreadFinder:
 
     def _list_documents(self, path: str) -> list[bytes]:
         """Return the related documents of a manifest, or of a template of one."""
-        return [text.encode() for text in split_stream(self._read_text(path)) if self._is_related(text)]
+        is_own_chart = is_kagent_chart(self._checkout.find_chart(path) or "")
+        return [
+            text.encode()
+            for text in split_stream(self._read_text(path))
+            if is_own_chart or self._is_related(text)
+        ]
 
     def _check_syntax(self, path: str) -> Gap | None:
         try:
@@ -268,7 +274,7 @@ class UnreadFinder:
                     found[module, f"var.{kind}"].append(Unit(path, words))
                 elif kind == "variable":
                     found[module, ".".join(["var", *labels])].append(Unit(path, body.get("default", [])))
-                elif kind not in ("locals", "output"):
+                elif kind not in ("locals", "output", "terraform", "provider", "moved"):
                     found[module, ".".join(labels if kind == "resource" else [kind, *labels])].append(
                         Unit(path, words)
                     )
