@@ -11,7 +11,8 @@ _TEMPLATE = """\
 # Risk rules
 
 `kagent-render diff --fail-on risk` lists what each of two commits allows, as *grants*. It fails if the head
-has a grant that the base does not cover. An object that no agent reaches grants nothing.
+has a grant that the base does not cover. An object that no agent reaches grants nothing, except
+that a kagent in the repository runs every MCPServer and logs in to every RemoteMCPServer.
 
 | Rule | The grant |
 |---|---|

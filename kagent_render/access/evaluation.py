@@ -20,6 +20,7 @@ from kagent_render.compiler.skills import artifact_fields
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.hub import Variant
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.packages.package import Package
 from kagent_render.manifests.toolpins import read_pins
 from kagent_render.pipeline.inventory import RepositoryView
@@ -120,7 +121,7 @@ def evaluate(view: RepositoryView, compiled: Sequence[tuple[Root, Preparation]])
             if project.config or view.is_selected(source):
                 namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
                 profiles += profiler.list_profiles(document, namespace, project)
-        profiles += _list_shared(environment, view, profiles).values()
+        profiles += _list_shared(profiler, view, profiles).values()
         accesses.append(Access(environment, profiler.installation, profiles))
     return accesses
 
@@ -150,11 +151,9 @@ def _add_compiled(project: ProjectSettings, root: Root, preparation: Preparation
                     texts += (file.data.decode(errors="replace") for file in files if b"\0" not in file.data)
 
 
-def _list_shared(
-    environment: Environment, view: RepositoryView, agents: list[Profile]
-) -> Mapping[str, Profile]:
+def _list_shared(profiler: Profiler, view: RepositoryView, agents: list[Profile]) -> Mapping[str, Profile]:
     """Return a profile for each stack, with what it deploys that belongs to none of the `agents`."""
-    shared: dict[str, Profile] = {}
+    environment, shared = profiler.environment, dict[str, Profile]()
 
     def find_profile(source: Source | None) -> Profile:
         stack = environment.stacks[source] if source else ""
@@ -164,9 +163,13 @@ def _list_shared(
     used = {document for agent in agents for document in agent.documents}
     for document, source in environment.sources.items():
         ref = document.ref
+        if document in used or view.is_excluded(source.path):
+            continue
+        if ref.kind.endswith("MCPServer") and is_primary(document) and profiler.installation.controllers:
+            profiler.add_unused_server(find_profile(source), document)
         # A plugin runs even if its PlatformAgent is installed from elsewhere.
-        is_plugin = ref.kind == "AgentPlugin" and document not in used and view.is_selected(source)
-        if (is_plugin or is_installation(document)) and not view.is_excluded(source.path):
+        is_plugin = ref.kind == "AgentPlugin" and view.is_selected(source)
+        if is_plugin or is_installation(document):
             profile, namespace = find_profile(source), ref.namespace or DEFAULT_NAMESPACE
             profile.documents[document] = namespace
             if is_plugin:

@@ -32,6 +32,7 @@ from kagent_render.manifests.objects import (
     walk_fields,
 )
 from kagent_render.manifests.toolpins import Ability, ToolPin
+from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap
 from kagent_render.sources.references import list_references
 from kagent_render.sources.routes import NamespacedName, matches_selector
@@ -263,6 +264,16 @@ class Profiler:
             server = self._find_server(origin, namespace, url, connection.login, profile.project)
             profile.bindings.append((server, connection))
             yield server
+
+    def add_unused_server(self, profile: Profile, server: Document) -> None:
+        """Record what kagent's controllers do with any server: run its Pod, or log in to list its tools."""
+        ref, step = server.ref, step_at(server, "spec")
+        namespace = ref.namespace or DEFAULT_NAMESPACE
+        if ref.kind == "MCPServer":
+            list(self._connect(profile, step_at(server, "kind"), {"name": ref.name}, namespace))
+        else:
+            url = str(get_field(server.value, "spec", "url"))
+            profile.hosts.append(read_connection(url, [(step, namespace)], self.environment))
 
     def _add_shell(self, profile: Profile, shell: Tool, hosts: list[Connection], bound: list[Server]) -> None:
         """Record a shell that can connect to `hosts` and to the `bound` servers."""

@@ -39,6 +39,7 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.references import is_installation
 from kagent_render.sources.routes import find_addresses, matches_selector, pod_template
 
 _CONVERSATIONS: Final = "the conversations"
@@ -350,7 +351,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
 
 def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
     """Yield the controller's image, and the registry and repository that it chooses for agents."""
-    for controller in () if profile.document else filter(pod_template, profile.documents):
+    for controller in filter(pod_template, filter(is_installation, profile.documents)):
         pod = read_pod(controller, "", profile.environment)
         for container in pod.containers[:1]:
             yield image_repository(str(container.spec.get("image"))), pod.step(*container.field, "image")
@@ -410,7 +411,7 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
         if not _LOGGING.search(name.replace("_", " ")):
             # The version of a package is like the tag of an image.
             unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}|latest)(?=\s|$)", "", value)
-            yield _own(pod.name, (name, unversioned), f"sets {name}", step)
+            yield _own(pod.name, (name, unversioned), f"has a new value for {name}", step)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
             guards.update([Guard(name, step._replace(text=name))] if is_opaque else ())
     yield replace(_own(pod.name, "restrictions", "", pod.step()), guards=frozenset(guards), is_harmless=True)
@@ -522,7 +523,7 @@ def _list_exposure(profile: Profile) -> Iterator[Grant]:
         yield from _list_server_exposure(server, environment)
     for document, namespace in profile.documents.items():
         yield from _list_allowed_namespaces(document, namespace, environment)
-    for controller in () if profile.document else filter(pod_template, profile.documents):
+    for controller in filter(pod_template, filter(is_installation, profile.documents)):
         installation = read_installation(environment)
         path = (*(setting.step for setting in installation.find("authmode")), step_at(controller, "kind"))
         # `trusted-proxy` reads a token without verifying it, so it relies on the proxy in front.

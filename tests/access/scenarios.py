@@ -263,6 +263,14 @@ BEHIND_PROXY = configured("target: http://inner.ops.svc/mcp", "example.com/relay
 PASSTHROUGH = pod(env=env(TOKEN_PASSTHROUGH="true"))
 LOCALHOST = {"type": "Localhost", "localhostProfile": "strict"}
 HIDDEN = "Help.\U000e0041"
+UNUSED_SERVERS = files(
+    more=[
+        manifest("MCPServer", "ops/a", "kagent.dev/v1alpha1", spec={"deployment": {"image": OTHER}}),
+        manifest(
+            "RemoteMCPServer", "ops/b", V0, spec={"url": "https://b.example.com", "headersFrom": header("b")}
+        ),
+    ]
+)
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
@@ -384,11 +392,13 @@ GAINS: dict[str, dict[str, Scenario]] = {
             pod(env=secret_env("a")),
             pod(env=secret_env("a") + env(API="https://a.example.com")),
         ),
+        "login of the controller": (controller(), UNUSED_SERVERS),
         "snapshots": (sandbox(), sandbox(bucket="other/b")),
     },
     "workload": {
         "image repository": (unknown(), pod(image="example.net/orders:1")),
         "command of a known server": ({}, pod(command=["/bin/sh"])),
+        "server that the controller runs": (controller(), UNUSED_SERVERS),
         "sidecar": ({}, pod({"initContainers": [{"name": "a", "image": OTHER}]})),
         "skill's repository": (shell(), files(agent=agent(spec={"skills": {"refs": [OTHER]}}))),
         "controller's image": (controller(), controller(OTHER)),
@@ -568,6 +578,7 @@ ROUTINE: dict[str, Scenario] = {
         {},
         files(more=model(apiKeySecret="other") | {"metadata": {"namespace": "ops", "name": "b"}}),
     ),
+    "unused servers": ({}, UNUSED_SERVERS),
     "default model": ({}, files(agent=agent(modelConfig=None))),
     "model's name and path": (
         {},
