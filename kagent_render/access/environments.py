@@ -67,14 +67,20 @@ class _Stack:
     Attributes:
         objects: The objects that matter to agents.
         deployers: The names of its Flux and Argo CD objects.
+        assumed: The objects that may not be deployed. They never displace those that are.
     """
 
     name: str
     destination: str
-    is_assumed: bool
     sources: list[Source] = field(default_factory=list)
     objects: dict[_Name, Document] = field(default_factory=dict)
     deployers: set[_Name] = field(default_factory=set)
+    assumed: set[Document] = field(default_factory=set)
+
+    @property
+    def is_loose(self) -> bool:
+        """Whether nothing in the repository builds or deploys its files."""
+        return all(source.is_plain for source in self.sources)
 
     def excludes(self, other: _Stack) -> bool:
         """Return whether two stacks are for different clusters."""
@@ -87,8 +93,7 @@ class _Stack:
             return False
         # Overlays share most of their objects. Sharing a few, such as one model, is only an override.
         mine, theirs = {name[:3] for name in self.objects}, {name[:3] for name in other.objects}
-        is_loose = self.sources[-1].is_plain or other.sources[-1].is_plain
-        size = max(len(mine), len(theirs)) if is_loose else min(len(mine), len(theirs))
+        size = max(len(mine), len(theirs)) if self.is_loose or other.is_loose else min(len(mine), len(theirs))
         return 2 * len(mine & theirs) > size
 
     def measure_distance(self, other: _Stack) -> tuple[int, int, str]:
@@ -139,17 +144,22 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
         root, destination = _name_root(source.chain[0], find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
         is_assumed = _is_left_out(source.chain[0], inventory)
-        stack = stacks.setdefault((name, is_assumed), _Stack(name, "", is_assumed))
+        stack = stacks.setdefault((name, is_assumed), _Stack(name, ""))
         stack.destination = stack.destination or destination
         stack.sources.append(source)
-        # What may not be deployed never displaces what is.
         if is_assumed:
+            stack.assumed.update(source.objects)
             continue
         deployer = source.definition
         if deployer and deployer.ref.name and (source.matters or deployer.ref.kind == "Kustomization"):
             stack.deployers.add(_name(deployer))
         for document in relevant.intersection(source.objects):
             stack.objects[_name(document)] = document
+    # A loose copy of a built object may be applied over it in any cluster, or be a mere example.
+    built = {name for stack in stacks.values() if not stack.is_loose for name in stack.objects}
+    for stack in stacks.values():
+        if stack.is_loose:
+            stack.assumed.update(stack.objects.pop(name) for name in built & stack.objects.keys())
     return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
 
 
@@ -197,14 +207,14 @@ def _is_left_out(root: Source, inventory: Inventory) -> bool:
 def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Environment:
     """Combine stacks. If several define an object, the first one wins."""
     environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
-    for stack in sorted(members, key=lambda member: member.is_assumed):
+    for stack in sorted(members, key=lambda member: bool(member.assumed) and not member.objects):
         for source in stack.sources:
             environment.stacks[source] = stack.name
             for document in source.objects if source.is_built else ():
                 is_overridden = _name(document) in defined and _name(document) in stack.objects
                 if not is_overridden and document not in environment.sources:
                     environment.sources[document] = source
-                    environment.assumed.update([document] if stack.is_assumed else ())
+                    environment.assumed.update(stack.assumed & {document})
         defined.update(stack.objects)
     if len(environment.sources) != len(inventory.objects):
         environment.graph = ObjectGraph(environment.sources)

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 import yaml
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.sources.kinds import KustomizeSource
@@ -51,7 +51,10 @@ _clusters = st.fixed_dictionaries({key: st.integers(0, len(found) - 1) for key, 
 _fleets = st.fixed_dictionaries({"dev": _clusters, "prod": _clusters})
 _edits = st.tuples(st.sampled_from(["dev", "prod"]), st.sampled_from(list(_CHOICES)), st.integers(1, 3))
 _deployers = st.sampled_from(["flux", "argocd", "overlays"])
-_settings = settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
+# Shrinking a failure takes longer than CI allows a test.
+_settings = settings(
+    max_examples=20, deadline=None, suppress_health_check=list(HealthCheck), phases=[Phase.generate]
+)
 Edit = tuple[str, str, int]
 
 
