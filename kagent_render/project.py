@@ -150,6 +150,22 @@ class Project:
         source = dataclasses.replace(self._source, local_skills=skills or {})
         return Plan(Project(root, source).plan(options, keep_going=config.locks_only).report, is_preview=True)
 
+    def list_chart_servers(self, options: Options | None = None) -> list[ToolServer]:
+        """Return the MCP servers of agents that the project deploys but does not compile, such as a chart's.
+
+        A chart that cannot be built is left out.
+        """
+        from kagent_render.pipeline.inventory import open_view
+
+        view = open_view(
+            self._root, dataclasses.replace(self._run_options(options), path=self.path), no_progress
+        )
+        servers = []
+        for inferred in view.infer_roots():
+            root = dataclasses.replace(self._root, config=inferred.config, inferred=inferred.inferred)
+            servers += Project(root, self._source).preview(options).servers
+        return [server for server in servers if server.is_used]
+
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress
     ) -> Review:

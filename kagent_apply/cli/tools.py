@@ -103,11 +103,15 @@ def _select(
     """Return the MCP servers in `names`, or else those that `by_default` accepts, and the options to use."""
     settings = with_defaults(local, project.path)
     plan = project.preview(kagent_render.Options(offline=True))
-    if plan.servers:
-        check_names([*names, *local.mcp], plan.servers)
+    known = {str(server): server for server in plan.servers}
+    for server in project.list_chart_servers(kagent_render.Options(offline=True)):
+        own = known.get(str(server), server)
+        known[str(server)] = replace(own, is_used=True, tool_lists=own.tool_lists + server.tool_lists)
+    if known:
+        check_names([*names, *local.mcp], list(known.values()))
     selected = [
         server
-        for server in plan.servers
+        for server in known.values()
         if ({server.name, str(server)} & set(names) if names else by_default(server))
         and settings.mcp.get(server.name) != "none"
     ]
@@ -137,8 +141,6 @@ def _connect(settings: LocalFlags, servers: list[ToolServer]) -> Iterator[Callab
     def fetch(server: ToolServer) -> ToolPin:
         tools = list_tools(server, endpoints.get(server.name), secrets, print_warning, mcp.credentials)
         for name, old in server.pin.tools.items() if server.pin else ():
-            if name in tools:
-                tools[name] = replace(tools[name], abilities=old.abilities)
             if old.marked_read_only and name in tools and not tools[name].is_annotated:
                 tools[name] = replace(tools[name], marked_read_only=True)
         if not tools:

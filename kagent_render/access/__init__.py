@@ -6,6 +6,6 @@ Three modules explain any verdict of `--fail-on risk`: `rules` lists the grants 
 when one covers another, and `findings` subtracts those of the base from those of the head.
 
 The others supply the facts. `environments` tells clusters apart, and `profiles` reads an agent's manifests.
-`servers`, `catalog`, `rbac` and `powers` turn a tool into abilities. `pods` reads workloads, and `entrances`
-reads the ways in. `report` and `table` serve `show`.
+`servers`, `catalog`, `claims`, `rbac` and `powers` turn a tool into abilities. `pods` reads workloads, and
+`entrances` reads the ways in. `report` and `table` serve `show`.
 """

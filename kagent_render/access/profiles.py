@@ -19,7 +19,7 @@ from kagent_render.access.grants import MAY_NOT_BE_DEPLOYED, Step, freeze
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod, step_at
 from kagent_render.access.powers import Accounts, Power, named_extent
 from kagent_render.access.rbac import ANY, EVERYTHING
-from kagent_render.access.servers import CHART_SERVER, Login, Server
+from kagent_render.access.servers import CHART_SERVER, Headers, Login, Server
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
@@ -237,10 +237,16 @@ class Profiler:
     # MCP servers
 
     def _build_server(
-        self, origin: Step, namespace: str, url: str, login: Login, project: ProjectSettings
+        self,
+        origin: Step,
+        namespace: str,
+        url: str,
+        login: Login,
+        project: ProjectSettings,
+        headers: Headers = (),
     ) -> Server:
         pin = project.pins.get((namespace, origin.text))
-        return Server(origin, namespace, url, login, pin, self.environment, self.accounts)
+        return Server(origin, namespace, url, login, pin, self.environment, self.accounts, headers)
 
     def _connect(self, profile: Profile, entry: Step, reference: object, home: str) -> Iterator[Server]:
         """Yield the server that an `entry` of `tools` refers to, once for each of its definitions."""
@@ -260,7 +266,8 @@ class Profiler:
                 profile.documents[document] = namespace
             connection = read_connection(url, places, self.environment)
             origin = Step(name, document, ("spec",))
-            server = self._find_server(origin, namespace, url, connection.login, profile.project)
+            headers = tuple((header.name, header.value) for header in connection.headers)
+            server = self._find_server(origin, namespace, url, connection.login, profile.project, headers)
             profile.bindings.append((server, connection))
             yield server
 

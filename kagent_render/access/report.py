@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final
 
+from kagent_render.access.claims import ANNOTATION
+from kagent_render.access.pods import step_at
 from kagent_render.access.profiles import Profile, ToolPower
 from kagent_render.access.rbac import ANY, Permissions
+from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.manifests.toolpins import Ability
 
 _PHRASES: Final = {
@@ -98,8 +102,11 @@ def format_abilities(ways: Sequence[ToolPower]) -> str:
 def _format_phrase(ways: Sequence[ToolPower]) -> str:
     power = ways[0].power
     by_qualifier: defaultdict[str, list[ToolPower]] = defaultdict(list)
+    unqualified = {way.power.namespace for way in ways if not way.power.qualifier}
     for way in ways:
-        by_qualifier[way.power.qualifier].append(way)
+        # Reading all Secrets of a namespace includes reading some.
+        if not (way.power.qualifier and way.power.namespace and unqualified & {ANY, way.power.namespace}):
+            by_qualifier[way.power.qualifier].append(way)
     scopes = [
         f"{words} {format_scope(_list_namespaces(group))}".strip() for words, group in by_qualifier.items()
     ]
@@ -178,3 +185,27 @@ def describe_abilities(profile: Profile, *, has_paths: bool) -> list[dict[str, A
             }
         abilities.append(entry)
     return abilities
+
+
+def list_claim_errors(profiles: Iterable[Profile]) -> list[Diagnostic]:
+    """Return one error for each malformed annotation on the servers of some agents."""
+    errors = [server.claims.error for profile in profiles for server in profile.servers]
+    return list(deduplicate([error for error in errors if error]))
+
+
+def format_claim_templates(profiles: Iterable[Profile]) -> Iterator[str]:
+    """Yield the lines of an annotation to fill in, for each server with unknown tools. They are untrusted."""
+    entries: dict[str, dict[str, set[Ability]]] = {}
+    for profile in profiles:
+        for tool, power in profile.list_tool_powers():
+            server = tool.server
+            if power.ability is Ability.UNKNOWN and server and not server.is_cataloged(tool.name):
+                holder = server.claims.step.document or server.origin.document
+                if holder and server.claims.find(tool.name) is None:
+                    place = str(step_at(holder, "metadata"))
+                    entries.setdefault(place, dict(server.claims.by_name))[tool.name] = {Ability.UNKNOWN}
+    for place, tools in entries.items():
+        yield from ("", f"To classify its tools, annotate {place}:", f"  {ANNOTATION}: |")
+        yield "    # [] or any of: read-secrets, change-cluster, run-code, send-data, write"
+        for name, abilities in tools.items():
+            yield f"    {json.dumps(name)}: [{', '.join(sorted(abilities))}]"

@@ -11,13 +11,15 @@ from kagent_render.access.catalog import (
     KAGENT_TOOLS,
     Program,
     ToolEffect,
-    configure,
     list_sensitive_tools,
+    recognize_host,
+    recognize_service,
 )
+from kagent_render.access.claims import Claims
 from kagent_render.access.environments import Environment
 from kagent_render.access.grants import Step
 from kagent_render.access.pods import Pod, read_pod
-from kagent_render.access.powers import Account, Accounts, Power, named_extent
+from kagent_render.access.powers import Account, Accounts, Power, describe_role, named_extent
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
@@ -33,6 +35,8 @@ CHART_SERVER: Final = "kagent-tool-server"
 
 Login = frozenset[tuple[str, str]]
 """Pairs of a header's name in lower case, and its value or the name of its Secret."""
+Headers = tuple[tuple[str, str], ...]
+"""Pairs of a header's name in lower case and its literal value. The last of a name wins."""
 
 _CLUSTER_ABILITIES: Final = (Ability.READ_SECRETS, Ability.CHANGE_CLUSTER)
 
@@ -48,6 +52,7 @@ class Server:
         accounts: The accounts of those, and of the Services whose workloads are not in the repository.
         programs: The programs that the catalog knows.
         gaps: For each other end of its route, why the tools there are unknown.
+        claims: What its annotation says about the tools that the catalog lacks.
     """
 
     def __init__(
@@ -59,6 +64,7 @@ class Server:
         pin: ToolPin | None,
         environment: Environment,
         accounts: Accounts,
+        headers: Headers = (),
     ) -> None:
         self.origin, self.name, self.namespace, self.url = origin, origin.text, namespace, url
         self.address, self.login, self.pin = normalize_address(url, namespace), login, pin
@@ -78,22 +84,38 @@ class Server:
             self.route = routes.trace(url, namespace)
         for workload, account in self.route.accounts_by_workload:
             self._add_workload(workload, account)
+        self._add_hosts(headers)
         self._add_ends()
+        # Behind a gateway, one team's annotation must not classify the tools of another's server.
+        self.claims = Claims(self.route.objects if len(self.gaps) <= 1 else filter(None, [origin.document]))
+
+    def _add_hosts(self, headers: Headers) -> None:
+        called, *segments = self.address.split("/")
+        options = dict(headers) | dict(self.login) | {f"/{segment}": "true" for segment in segments}
+        for host in self.route.external_hosts:
+            # A gateway on the way may rewrite the path and drop the headers.
+            if program := recognize_host(host, options if host == called and ".." not in segments else {}):
+                self.programs.append((program, Account(("", host), [], Step(""))))
+            else:
+                self.gaps.append(Step(f"{host} is outside the repository"))
 
     def _add_ends(self) -> None:
         for namespace, name in self.route.dead_ends:
+            program = recognize_service(KAGENT_TOOLS if self.name == CHART_SERVER else name)
+            # The chart's other servers have no roles, and the tools of any other count as unknown anyway.
+            is_admin = program is not None and program.name == KAGENT_TOOLS
+            assumption = f"{CHART_DEFAULT} {namespace}/{name} do anything" if is_admin else ""
             # Charts give a Service and its account the same name, and Git may bind roles to that.
-            if name.endswith(KAGENT_TOOLS) or self.name == CHART_SERVER:
-                assumption = f"{CHART_DEFAULT} {namespace}/{name} do anything"
-                self.accounts.append(self._accounts.find((namespace, name), Step(""), assumption=assumption))
-                self.programs.append((configure(KAGENT_TOOLS, {}), self.accounts[-1]))
+            account = self._accounts.find(
+                (namespace, name), Step(""), is_generated=True, assumption=assumption
+            )
+            self.accounts.append(account)
+            if program:
+                self.programs.append((program, account))
             else:
-                # The tools count as unknown, so there is no need to assume roles as well.
-                self.accounts.append(self._accounts.find((namespace, name), Step(""), is_generated=True))
                 self.gaps.append(
                     Step(f"the path ends at {namespace}/{name}, whose workload is not in the repository")
                 )
-        self.gaps += (Step(f"{host} is outside the repository") for host in self.route.external_hosts)
         # A gateway with several targets puts each target's name before the names of its tools.
         for document in self.route.objects:
             for target in get_list(document.value, "spec", "mcp", "targets"):
@@ -107,7 +129,8 @@ class Server:
         route = self._environment.graph.routes.trace(host, namespace)
         if any(pod.document in route.objects and not pod.programs for pod in self.pods):
             return True
-        return bool(route.external_hosts) or any(not end[1].endswith(KAGENT_TOOLS) for end in route.dead_ends)
+        programs = [recognize_host(external, {}) for external in route.external_hosts]
+        return not all([*programs, *(recognize_service(name) for _, name in route.dead_ends)])
 
     def _add_workload(self, workload: Document, name: NamespacedName) -> None:
         ref, pod = workload.ref, read_pod(workload, name[0], self._environment)
@@ -142,7 +165,9 @@ class Server:
             self.programs and not self.gaps and not any(program.may_have_more for program, _ in self.programs)
         )
         # A pin is the server's own list of its tools, so it leaves no unknown names.
-        return list(dict.fromkeys([*names, *(self.pinned or ([] if is_complete else [ANY]))]))
+        return list(
+            dict.fromkeys([*names, *(self.pinned or ([] if is_complete else [*self.claims.by_name, ANY]))])
+        )
 
     def is_cataloged(self, tool: str) -> bool:
         """Return whether the catalog describes every program that may answer a call of the tool."""
@@ -154,52 +179,73 @@ class Server:
 
     def list_claims(self) -> Iterator[tuple[str, tuple[Ability, ...], Step]]:
         """Yield each tool that the repository classifies, with the abilities that it claims and where."""
+        yield from self.claims
         for name, pinned in self.pinned.items():
             assert self.pin is not None
-            step = Step("its pin", place=SourcePosition(self.pin.path, 1, 1))
-            if pinned.abilities is not None:
-                yield name, tuple(sorted(pinned.abilities)), step
             # A pull request can forge the server's `readOnlyHint` as easily as it can add a mark.
-            elif pinned.access == "read-only" and not self.is_cataloged(name):
-                yield name, (), step
+            if (
+                pinned.access == "read-only"
+                and not self.is_cataloged(name)
+                and self.claims.find(name) is None
+            ):
+                step = Step("its pin", place=SourcePosition(self.pin.path, 1, 1))
+                yield name, (Ability.SEND_DATA,) if pinned.takes_url else (), step
 
     def list_powers(self, tool: str) -> list[Power]:
-        """Return a tool's abilities. The user's word comes first, then the catalog, then the server's own."""
+        """Return a tool's abilities. The catalog comes first, then the annotation, then the pin."""
         pinned, extent = self.pinned.get(tool), named_extent(self.address, tool)
         powers: list[Power] = []
-        if pinned and pinned.abilities is not None:
-            for ability in pinned.abilities:
+        for effect, program, account in self._find_effects(tool):
+            for power in self._apply(effect, account) if effect else ():
+                # No role measures `write`, so each tool is a grant of its own.
+                own = named_extent(self.address + program.scope, tool)
+                powers.append(power._replace(extent=own) if power.ability is Ability.WRITE else power)
+        if self.is_cataloged(tool):
+            return powers
+        if (claimed := self.claims.find(tool)) is not None:
+            for ability in sorted(claimed):
                 namespace = ANY if ability in _CLUSTER_ABILITIES else ""
-                powers.append(Power(ability, namespace, extent, (Step("classified in its pin"),)))
-            for account in self.accounts if Ability.RUN_CODE in pinned.abilities else ():
+                powers.append(Power(ability, namespace, extent, (self.claims.step,)))
+            for account in self.accounts if Ability.RUN_CODE in claimed else ():
                 powers += self._apply(ToolEffect(EVERYTHING, escalates=True), account)
             return powers
-        for effect, account in self._find_effects(tool):
-            powers += self._apply(effect, account) if effect else ()
-        is_read_only = pinned is not None and pinned.access == "read-only"
-        # `resources_get` is read-only and shows Secrets, so pinning an unrecognized copy must not clear it.
-        if self.is_cataloged(tool) or (is_read_only and tool not in list_sensitive_tools()):
-            return powers
-        if pinned and not is_read_only:
+        if pinned and pinned.takes_url:
+            powers.append(Power(Ability.SEND_DATA, "", extent, (Step("takes a URL in its pin"),)))
+        if pinned and pinned.access != "read-only":
             return [*powers, Power(Ability.WRITE, "", extent, (Step("not read-only in its pin"),))]
+        # `resources_get` is read-only and shows Secrets, so pinning an unrecognized copy must not clear it.
+        if pinned and tool not in list_sensitive_tools():
+            return powers
         return powers + [
             Power(Ability.UNKNOWN, "", extent, (gap,)) for gap in self.gaps or [Step("not in the catalog")]
         ]
 
-    def _find_effects(self, tool: str) -> Iterator[tuple[ToolEffect | None, Account]]:
+    def _find_effects(self, tool: str) -> Iterator[tuple[ToolEffect | None, Program, Account]]:
         for name in dict.fromkeys(tool.removeprefix(prefix) for prefix in ("", *self._prefixes)):
             for program, account in self.programs:
                 if name in program.tools:
-                    yield program.tools[name], account
+                    yield program.tools[name], program, account
 
     def _list_powers_of_effect(self, effect: ToolEffect, account: Account) -> list[Power]:
-        powers = self._accounts.list_powers(account, effect.requests, escalates=effect.escalates)
+        powers = []
         for ability in effect.abilities:
-            if ability is Ability.SEND_DATA:
-                powers.insert(0, Power(ability))
+            namespace = account.name[0] if ability is Ability.RUN_CODE else ""
+            extent = EVERYTHING if ability is Ability.SEND_DATA else named_extent(self.address, "its Pod")
+            if not effect.needs:
+                powers.append(Power(ability, namespace, extent))
+            for bound in account.roles:
+                if any(allowed.intersect(need) for need in effect.needs for allowed in bound.permissions):
+                    via = (account.user, *describe_role(bound))
+                    assumptions = frozenset(filter(None, [bound.assumption]))
+                    powers.append(Power(ability, namespace, extent, via, assumptions=assumptions))
+        for power in self._accounts.list_powers(account, effect.requests, escalates=effect.escalates):
+            # A tool that reads some Secrets does not excuse one that reads them all.
+            if effect.qualifier and not power.qualifier:
+                powers.append(
+                    power._replace(qualifier=effect.qualifier, extent=named_extent(effect.qualifier))
+                )
             else:
-                namespace = account.name[0] if ability is Ability.RUN_CODE else ""
-                powers.insert(0, Power(ability, namespace, named_extent(self.address, "its Pod")))
+                powers.append(power)
         return powers
 
 

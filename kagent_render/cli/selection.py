@@ -14,6 +14,7 @@ import click
 from kagent_render.access.evaluation import Access, evaluate
 from kagent_render.access.grants import Step
 from kagent_render.access.profiles import Profile, ProjectSettings
+from kagent_render.access.report import list_claim_errors
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
@@ -44,6 +45,11 @@ class Selection:
     agents: Mapping[Owner, str]
     view: RepositoryView
     access: Sequence[Access]
+
+    @cached_property
+    def profiles(self) -> list[Profile]:
+        """The profiles of all selected agents."""
+        return [profile for owner in self.agents for profile in self.find_profiles(owner)]
 
     def find_profiles(self, owner: Owner) -> list[Profile]:
         """Return what an agent has in each environment that deploys it. There is at least one profile."""
@@ -120,6 +126,14 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
         agents = {owner: name for owner, name in project.agents.items() if owner in (selected or known)}
         narrowed.append(replace(project, agents=agents))
     return narrowed
+
+
+def list_reports(projects: Sequence[Selection]) -> list[ProjectReport]:
+    """Return the errors of each project, and then those in the annotations of its agents' servers."""
+    reports = [project.report for project in projects]
+    if errors := list_claim_errors(profile for project in projects for profile in project.profiles):
+        reports.append(ProjectReport(projects[0].view.top, errors))
+    return reports
 
 
 def list_unreviewed(projects: Iterable[Selection]) -> list[Unreviewed]:

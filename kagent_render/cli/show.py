@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import click
 
-from kagent_render.access.report import describe_abilities
+from kagent_render.access.report import describe_abilities, format_claim_templates
 from kagent_render.access.table import format_html, format_markdown, format_table
 from kagent_render.cli.options import (
     CliOptions,
@@ -20,7 +20,13 @@ from kagent_render.cli.options import (
     source_options,
 )
 from kagent_render.cli.report import print_diagnostics, print_document
-from kagent_render.cli.selection import Selection, list_unreviewed, print_projects, select_agents
+from kagent_render.cli.selection import (
+    Selection,
+    list_reports,
+    list_unreviewed,
+    print_projects,
+    select_agents,
+)
 from kagent_render.common.console import Command, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -64,7 +70,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     with whole prompts and all settings. Markdown and HTML have only the abilities.
     """
     projects = select_agents(options, arguments)
-    reports = [project.report for project in projects]
+    reports = list_reports(projects)
     has_paths = (
         options.verbose or options.format != "text" or sum(len(project.agents) for project in projects) == 1
     )
@@ -84,6 +90,9 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
         if not has_paths and any(agent["abilities"] for agent in agents):
             click.echo("For the cause of each ability and a fix, run `kagent-render show AGENT`.\n")
         print_projects(projects, options, lambda at, style: _format_all(groups[at], style, options.verbose))
+        profiles = (profile for project in projects for profile in project.profiles)
+        for line in format_claim_templates(profiles) if has_paths else ():
+            click.echo(printable(line))
     for report in reports if options.format != "json" else ():
         print_diagnostics(report, options)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))

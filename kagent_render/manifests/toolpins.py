@@ -8,9 +8,11 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from enum import StrEnum
+from itertools import pairwise
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field, ValidationError
+from pydantic.alias_generators import to_snake
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
@@ -23,6 +25,7 @@ from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
 from kagent_render.manifests.base import Name, StrictModel
 from kagent_render.manifests.credentials import check_no_keys
+from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
 from kagent_render.manifests.paths import CONFIG_API_VERSION, NAME_PATTERN, NAMESPACE_PATTERN
 from kagent_render.manifests.validation import translate_errors
@@ -38,6 +41,7 @@ kind: {PIN_KIND}
 spec:
   tools:
 """
+_URL_WORD: Final = re.compile(r"(?<![a-z])(url|uri|iri|href|webhook|endpoint)s?(?![a-z])")
 _REPAIR: Final = "restore the file from Git, or write it again with `kagent-apply tools pin`"
 
 
@@ -59,10 +63,6 @@ class ToolDefinition(StrictModel):
     """The tool's name on its server."""
     read_only: bool = False
     """Marks the tool as read-only. Set it by hand if the server gives the tool no annotations."""
-    abilities: (
-        list[Literal["read-secrets", "change-cluster", "run-code", "send-data", "write", "unknown"]] | None
-    ) = None
-    """What the tool lets an agent do, in place of what the catalog or the annotations say. Set it by hand."""
     description: str = ""
     """The tool's description, as the model sees it."""
     annotations: dict[str, Any] | None = None
@@ -91,12 +91,10 @@ class PinnedTool:
     Attributes:
         definition: The tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format.
         marked_read_only: Whether the user has marked the tool as read-only.
-        abilities: The user's classification of the tool, if there is one.
     """
 
     definition: Mapping[str, Any]
     marked_read_only: bool = False
-    abilities: tuple[Ability, ...] | None = None
 
     @property
     def name(self) -> str:
@@ -117,11 +115,18 @@ class PinnedTool:
         return "additive" if hints.get("destructiveHint") is False else "destructive"
 
     @property
+    def takes_url(self) -> bool:
+        """Whether the name or format of an argument says that it is an address, which can carry data out."""
+        for at, text in walk_fields(self.definition.get("inputSchema")):
+            names = [to_snake(str(name)) for parent, name in pairwise(at) if parent == "properties"]
+            if any(map(_URL_WORD.search, [*names, text] if at[-1:] == ("format",) else names)):
+                return True
+        return False
+
+    @property
     def entry(self) -> dict[str, Any]:
         """The tool's entry in its `.kagent/tools/` file."""
         marks: dict[str, Any] = {"readOnly": True} if self.marked_read_only else {}
-        if self.abilities is not None:
-            marks["abilities"] = [ability.value for ability in self.abilities]
         return {"name": self.name, **marks, **self.definition}
 
     def to_yaml(self) -> str:
@@ -201,7 +206,7 @@ class ToolPins:
                     Reason.TOOL_PIN_UNUSED,
                     f"this tool pin file is unused: the project has no MCP server `{'/'.join(key)}`",
                     severity=Severity.WARNING,
-                    hint="rename the file after its server, or delete it",
+                    hint="unless a chart installs that server, rename the file or delete it",
                     source=SourcePosition(pin.path, 1, 1),
                 )
 
@@ -252,12 +257,9 @@ def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
         problem = translate_errors(_PinFile, invalid.errors(), ())[0]
         return document.diagnostic(Reason.TOOL_PIN_INVALID, problem.field, problem.message, hint=_REPAIR)
     for index, entry in enumerate(spec.tools):
-        definition = entry.model_dump(
-            by_alias=True, exclude={"read_only", "abilities"}, exclude_defaults=True
-        )
+        definition = entry.model_dump(by_alias=True, exclude={"read_only"}, exclude_defaults=True)
         definition = json.loads(json.dumps(definition), parse_int=_parse_integer)
-        abilities = None if entry.abilities is None else tuple(map(Ability, entry.abilities))
-        tool, at = PinnedTool(definition, entry.read_only, abilities), ("spec", "tools", index)
+        tool, at = PinnedTool(definition, entry.read_only), ("spec", "tools", index)
         if tools.setdefault(tool.name, tool) is not tool:
             message = f"the tool `{tool.name}` is pinned twice"
             return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "name"), message, hint=_REPAIR)

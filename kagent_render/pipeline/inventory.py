@@ -238,6 +238,14 @@ class RepositoryView:
         )
 
 
+def open_view(root: Root, options: RunOptions, progress: Progress) -> RepositoryView:
+    """Return the repository around a project, with a complete inventory."""
+    with open_render_cache(enabled=options.uses_render_cache) as builds:
+        view = RepositoryView(options, root.repository_files, builds, progress, {})
+        view.inventory.complete()
+    return view
+
+
 def find_chart_objects(
     root: Root, documents: Sequence[Document], options: RunOptions, progress: Progress
 ) -> list[Document]:
@@ -254,9 +262,7 @@ def find_chart_objects(
                     missing.append(reference)
     if not missing:
         return []
-    with open_render_cache(enabled=options.uses_render_cache) as builds:
-        inventory = RepositoryView(options, root.repository_files, builds, progress, {}).inventory
-        inventory.complete()
+    inventory = open_view(root, options, progress).inventory
     found = {}
     for reference in missing:
         for document in inventory.graph.find(reference.kind, reference.namespace, reference.name):

@@ -36,6 +36,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from kagent_render.access.findings import compare_access
+from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
@@ -450,6 +451,9 @@ class _ReviewBuilder:
                 ]
                 if shown:
                     yield SideErrors(side.ref, project.root, shown)
+        # A malformed annotation in the base must not block the edit that corrects it.
+        if errors := list_claim_errors(found for access in self._head.access for found in access.profiles):
+            yield SideErrors(self._head.ref, self._head.view.top, errors)
         # Without a configuration, an error that the base already has is only a warning.
         old = {
             (found.reason, found.object, found.message)

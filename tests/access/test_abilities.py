@@ -191,8 +191,6 @@ def test_gateway_prefixes_tool_names(repo: Repository) -> None:
     [
         ("tidy", {}, "write", "destructive"),
         ("tidy", {"annotations": {"readOnlyHint": True}}, "", "read-only"),
-        ("tidy", {"readOnly": True, "abilities": ["send-data"]}, "send-data", "read-only"),
-        ("tidy", {"abilities": ["run-code"]}, EVERYTHING, "destructive"),
         ("resources_get", {"annotations": {"readOnlyHint": True}}, "unknown", "read-only"),
     ],
 )

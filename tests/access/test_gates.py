@@ -202,7 +202,6 @@ RISKY = {
         {},
         files(new=agent(name="new", deployment={"env": [{"name": "HTTPS_PROXY", "value": "a.example"}]})),
     ),
-    "classification": (pin(k8s_get_resources={}), pin(k8s_get_resources={"abilities": []})),
     "unreviewed file": (
         files(agent=EVENTS),
         {"main.tf": 'resource "helm_release" "kagent" {}\n', **files(agent=agent(uses("k8s_get_pod_logs")))},

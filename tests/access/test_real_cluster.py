@@ -242,7 +242,7 @@ def connect(*command: str | Path) -> Iterator[Callable[..., Any]]:
             process.kill()
 
 
-@pytest.mark.parametrize("version", load_catalog()["kubernetes-mcp-server"]["versions"])
+@pytest.mark.parametrize("version", load_catalog()["kubernetes-mcp-server"].versions)
 @pytest.mark.parametrize("option", ["", "read-only", "disable-destructive"])
 def test_catalog_has_every_tool(cluster: ControlPlane, version: str, option: str) -> None:
     flags = [

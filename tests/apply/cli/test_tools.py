@@ -19,6 +19,7 @@ from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_m
 from kagent_apply.preview.session import Conversation
 from kagent_runtime.pins import describe_drift, find_invalid, find_undeclared
 from kagent_runtime.protocol import DRIFT_KEY, TRANSCRIPT_EXTENSION
+from tests.access import objects as v0
 from tests.apply.backends.local.processes import is_alive, until
 from tests.apply.cli.calling import call
 from tests.apply.cli.stdio_server import COMMAND
@@ -28,6 +29,7 @@ from tests.cli.test_tool_pins import PIN, create_project, review
 from tests.docs.console import matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.docs.reason_examples import apply_diff
+from tests.inputs.repository import Repository
 from tests.npm import npm_install
 from tests.running import run
 from tests.sources.git_repositories import git
@@ -256,7 +258,7 @@ def test_pin_repairs_a_damaged_file_and_keeps_marks(project: Path) -> None:
     (project / PIN).write_text("spec: [")
     assert "ToolPinInvalid" in call("tools", "check", *mcp).err
     assert call("tools", "pin", *mcp).status == 0
-    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n    abilities: [send-data]\n")
+    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n")
     assert "is current" in call("tools", "pin", *mcp).out
 
 
@@ -400,3 +402,18 @@ def test_retry_replaces_the_last_turn_and_new_starts_again(project: Path) -> Non
     assert "Be brief" in model.requests[3].system
     (saved,) = project.glob(".kagent/tests/**/a.yaml")
     assert yaml.safe_load(saved.read_text())["cases"][0]["inputs"]["messages"] == ["one", "two"]
+
+
+def test_pin_finds_the_server_of_a_chart(project: Path) -> None:
+    find_program("helm")
+    objects = [v0.agent(v0.uses("pid", server="parcels")), v0.remote("parcels"), v0.model()]
+    repository = Repository(project)
+    repository.write(
+        {
+            "chart/Chart.yaml": {"apiVersion": "v2", "name": "kagent", "version": "1.0.0"},
+            "chart/templates/all.yaml": v0.to_yaml(objects),
+        }
+    )
+    assert call("tools", "pin", "parcels", "--mcp", f"parcels={COMMAND}").status == 0
+    (medic,) = repository.run("show", "ops/medic").json["agents"]
+    assert [entry["ability"] for entry in medic["abilities"]] == ["write"]
