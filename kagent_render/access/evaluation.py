@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
@@ -25,7 +24,7 @@ from kagent_render.manifests.packages.package import Package
 from kagent_render.manifests.toolpins import read_pins
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.roots import Root
-from kagent_render.sources.inferred import is_same_object
+from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Source
 from kagent_render.sources.references import is_agent, is_installation
@@ -100,16 +99,13 @@ def evaluate(view: RepositoryView, compiled: Sequence[tuple[Root, Preparation]])
             config = replace(root.config.document, path=config_path(root.repo_path))
             projects[_name_project(root)] = ProjectSettings(config, read_pins(root.files).by_server)
         _add_compiled(projects["" if root.inferred else _name_project(root)], root, preparation)
-    # A project can build an overlay that lies outside its directory.
-    owners = {}
-    for root, preparation in compiled:
-        for entry in preparation.entrypoints:
-            owners[posixpath.normpath(posixpath.join(root.repo_path, entry.path))] = _name_project(root)
+    built = {
+        _name_project(root): CompiledObjects(found.documents) for root, found in compiled if not root.inferred
+    }
 
     @cache
     def find_project(source: Source) -> str:
-        listed = owners.get(source.path) or owners.get(posixpath.dirname(source.path))
-        return listed or _name_project(view.find_project(source))
+        return _name_project(view.find_project(source))
 
     accesses = []
     for environment in find_environments(view.inventory, find_project):
@@ -117,8 +113,10 @@ def evaluate(view: RepositoryView, compiled: Sequence[tuple[Root, Preparation]])
         for document, source in environment.sources.items():
             if not is_agent(document) or EXTERNAL_DIRECTORY in source.path or view.is_excluded(source.path):
                 continue
-            project = projects.get(find_project(source), projects[""])
-            if project.config or view.is_selected(source):
+            # An overlay outside a project's directory can deploy the project's agents.
+            owners = (name for name, objects in built.items() if document in objects)
+            project = projects.get(find_project(source) or next(owners, ""))
+            if project and (project.config or view.is_selected(source)):
                 namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
                 profiles += profiler.list_profiles(document, namespace, project)
         profiles += _list_shared(profiler, view, profiles).values()

@@ -48,6 +48,8 @@ _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|
 _LOGGING: Final = re.compile(
     r"(?i)\b(log(s|ging|level)?|debug|verbose|verbosity|otel|tracing|tz)\b|unbuffered"
 )
+_READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?=(true|1|)")
+"""Matches the usual switch for a server's write tools, if it turns them off."""
 _CLOUD_IDENTITY: Final = re.compile(
     r".*/role-arn|iam\..*|azure\.workload\.identity/.*|vault\.hashicorp\.com/(role|agent-inject-secret.*)"
 )
@@ -408,7 +410,9 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
                 settings.append(setting)
     guards = set(_list_restrictions(pod))
     for name, value, step in settings:
-        if not _LOGGING.search(name.replace("_", " ")):
+        if _READ_ONLY.fullmatch(f"{name}={value}"):
+            guards.add(Guard("read-only", step._replace(text=name)))
+        elif not _LOGGING.search(name.replace("_", " ")):
             # The version of a package is like the tag of an image.
             unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}|latest)(?=\s|$)", "", value)
             yield _own(pod.name, (name, unversioned), f"has a new value for {name}", step)

@@ -37,9 +37,6 @@ def compare_abilities(profiles: Iterable[Profile], comparison: Comparison) -> li
     for new in profiles:
         old, findings = comparison.earlier[new], comparison.by_profile[new]
         changes += _compare_tools(old, new, has_finding=any(found.rule == "ability" for found in findings))
-        for finding in findings:
-            if finding.rule != "ability":
-                changes.append(replace(_gain(topics.FINDING, finding.message, finding.detail), is_risky=True))
         before, after = _list_accounts(old), _list_accounts([new])
         for holder in sorted(before.keys() & after.keys()):
             changes += _compare_permissions(before[holder], after[holder])

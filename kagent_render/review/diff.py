@@ -36,6 +36,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from kagent_render.access.findings import compare_access
+from kagent_render.access.profiles import Profile
 from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -383,7 +384,8 @@ class _ReviewBuilder:
             old = without_dependency_facts(before, after)
         elif after and after.manifests:  # The base has no such agent, or only its lock.
             changes += self._dependencies.compare_agent(None, after)
-        changes += compare_abilities(after.profiles if after else (), self._access)
+        profiles = self._list_profiles(before, after)
+        changes += compare_abilities(profiles, self._access)
         was_invalid = _is_invalid_and_unconfigured(before)
         if was_invalid:
             # Without a configuration, a broken example cannot be excluded and would fail every review. Its
@@ -391,10 +393,11 @@ class _ReviewBuilder:
             old = SubjectSnapshot(LockState.CURRENT)
             new = old if _is_invalid_and_unconfigured(after) else new
         subject = compare_subject(_subject_type(owner), str(owner), place, old, new, changes)
+        blank = Subject(_subject_type(owner), str(owner), place, ChangeKind.CHANGED)
         if warnings := find_new_warnings(before, after):
-            subject = add_warnings(
-                subject or Subject(_subject_type(owner), str(owner), place, ChangeKind.CHANGED), warnings
-            )
+            subject = add_warnings(subject or blank, warnings)
+        if any(self._access.by_profile[profile] for profile in profiles):
+            subject = dataclasses.replace(subject or blank, is_risky=True)
         if subject is None and was_invalid:
             self._invalid += 1
         elif subject is None:
@@ -409,6 +412,12 @@ class _ReviewBuilder:
             self._subjects.append(add_skill_patches(subject, old_pair, owner, *skills))
         else:
             self._subjects.append(subject)
+
+    def _list_profiles(self, before: AgentVersion | None, after: AgentVersion | None) -> list[Profile]:
+        """Return the profiles of `after` that continue `before`. Two definitions may have become one."""
+        profiles, old = after.profiles if after else [], set(before.profiles if before else ())
+        earlier = self._access.earlier
+        return [new for new in profiles if not earlier[new] or old.intersection(earlier[new])] or profiles
 
     def _may_remain(self, agent: AgentVersion) -> bool:
         """Return whether an agent may be missing from the head only because its source is not reviewed."""

@@ -93,7 +93,7 @@ def build_blocks(review: Review) -> list[Block]:
         blocks.append(Block("Not reviewed", list(_describe_unreviewed(review))))
     # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
     findings = list(_describe_findings(review))
-    blocks = sorted((block for block in blocks if block.lines), key=lambda block: block.rank)
+    blocks.sort(key=lambda block: block.rank)
     if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
         blocks[0] = replace(blocks[0], lines=[*findings.pop().lines, *blocks[0].lines])
     return findings + blocks

@@ -158,6 +158,7 @@ class Subject:
         kind: How it changed, or None if it only has problems such as a stale lock.
         revisions: The lock revision in the old and in the new version.
         display_name: For an agent, a shorter form of `name`.
+        is_risky: Whether a finding affects the agent.
     """
 
     type: SubjectType
@@ -169,6 +170,7 @@ class Subject:
     revisions: tuple[str | None, str | None] = (None, None)
     display_name: str = ""
     warnings: tuple[AgentWarning, ...] = ()
+    is_risky: bool = False
 
     @property
     def is_refused(self) -> bool:
@@ -183,7 +185,12 @@ class Subject:
         lock.
         """
         is_new_agent = self.kind is ChangeKind.ADDED and self.type is not SubjectType.ROOT
-        if self.is_uncertain or is_new_agent or any(change.widens for change in self.changes):
+        if (
+            self.is_risky
+            or self.is_uncertain
+            or is_new_agent
+            or any(change.widens for change in self.changes)
+        ):
             return Effect.WIDENS
         narrowing = any(change.effect is Effect.NARROWS for change in self.changes)
         return Effect.NARROWS if narrowing or self.kind is ChangeKind.REMOVED else Effect.NEUTRAL
@@ -192,11 +199,6 @@ class Subject:
     def is_uncertain(self) -> bool:
         """Whether a problem, such as a stale lock or a compile error, could hide a gain in access."""
         return any(caveat.widens for caveat in self.caveats)
-
-    @property
-    def is_risky(self) -> bool:
-        """Whether a finding affects it."""
-        return any(change.is_risky for change in self.changes)
 
 
 def compare_subject(

@@ -92,8 +92,6 @@ class Topic:
 
 # What tools and roles together let an agent do, such as read Secrets. `access` works these out.
 ABILITY: Final = Topic("ability", "ability", GRANT)
-# Any other finding of `--fail-on risk` that affects the agent.
-FINDING: Final = Topic("finding", "finding", GRANT)
 # An RBAC permission of an agent or its server counts even if no tool uses it, because a later tool may.
 PERMISSION: Final = Topic("permission", "permission", GRANT)
 # An agent can do all that its sub-agents can. The value is only a name; their properties are compared too.

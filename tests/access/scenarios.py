@@ -454,7 +454,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "header removed": (hosted(headersFrom=[{"name": "X-Mode", "value": "read"}]), hosted()),
         "argument": (unknown(args=["--mode", "read"]), unknown(args=["--mode", "write"])),
         "variable": (unknown(), unknown(env=env(MODE="admin"))),
-        "variable removed": (unknown(env=env(READ_ONLY="1")), unknown()),
+        "variable removed": (unknown(env=env(MODE="safe")), unknown()),
+        "read-only removed": (unknown(args=["--read-only"]), unknown()),
+        "read-only turned off": (unknown(), unknown(args=["--no-read-only"])),
         "redacted variable": (unknown(env=env(PASSWORD="a")), unknown(env=env(PASSWORD="b"))),
         "configuration": (configured("write: false"), configured("write: true")),
         "plugin's image": (plugin(), plugin(image="example.net/pager:1")),
@@ -544,6 +546,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "read-only removed",
     *("stronger role", "another verb", "another namespace", "what another agent has", "another unknown tool"),
     *(
         "direct after an escalation",

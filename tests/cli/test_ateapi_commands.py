@@ -76,7 +76,6 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["agents"][0]["changes"]
     assert {(change["topic"], change["name"], change["effect"]) for change in found} == {
-        ("finding", "Secret agent-team/model-credentials (key other) goes to api.openai.com", "widens"),
         ("credential", "OPENAI_API_KEY", "widens"),
         ("binding", "authorization of api.openai.com", "widens"),
     }

@@ -156,7 +156,7 @@ def test_swapping_sides_swaps_additions_and_removals(edited: Path) -> None:
             (pair["name"], change["topic"], change["place"], change["name"], change["change"])
             for pair in result.json["agents"]
             for change in pair["changes"]
-            if change["topic"] not in ("ability", "finding")
+            if change["topic"] != "ability"
         }
         for result in (forward, backward)
     )

@@ -93,18 +93,12 @@ def test_first_pin_widens_only_by_its_read_only_claims(project: Path) -> None:
     git(project, "add", "-A")
     git(project, "commit", "-qm", "Remove the pin")
     write_pin(project, *TOOLS)
-    assert {topic for topic, _, effect in summarize(review(project)) if effect == "widens"} == {
-        "finding",
-        "readOnly",
-    }
+    assert {topic for topic, _, effect in summarize(review(project)) if effect == "widens"} == {"readOnly"}
 
 
 def test_marking_a_tool_as_read_only_widens(project: Path) -> None:
     write_pin(project, TOOLS[0], {**TOOLS[1], "readOnly": True})
-    assert summarize(review(project)) == {
-        ("readOnly", ": other", "widens"),
-        ("finding", "server agent-team/cluster classifies other as harmless", "widens"),
-    }
+    assert summarize(review(project)) == {("readOnly", ": other", "widens")}
 
 
 def test_a_tool_that_no_agent_selects_changes_nothing(tmp_path: Path) -> None:

@@ -354,7 +354,7 @@ def test_moving_a_directory_passes_but_wrapping_it_does_not(bare: Repository) ->
     assert not bare.run("diff").json["widens"]
     bare.commit()
     bare.write({"decoy/kustomization.yaml": {"resources": ["../shop"]}})
-    assert bare.run("diff").json["risky"]
+    assert bare.run("diff").json["widens"]
 
 
 def test_resource_with_a_numeric_name_is_built(bare: Repository) -> None:

@@ -303,7 +303,6 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     assert [change.split()[0] for change in changes(result)] == [
         "ability",
         "ability",
-        "finding",  # Snapshots are a new place for the conversations.
         "builtinTools",
         "target",
     ]
