@@ -218,6 +218,9 @@ class Profiler:
         # A manifest without a namespace may be applied to any.
         if not found and not referrer.ref.namespace:
             found = self.environment.find(kind, None, name)
+        # If the referrer's own build has the object, another build's copy without a namespace goes elsewhere.
+        own = [copy for copy in found if copy.entrypoint and copy.entrypoint == referrer.entrypoint]
+        found = [copy for copy in found if copy in own or not own or copy.ref.namespace]
         # kagent 0.x and 1.0 can have objects with the same kind and name.
         return [document for document in found if document.ref.group == referrer.ref.group] or found
 
