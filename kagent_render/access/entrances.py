@@ -149,11 +149,11 @@ def _list_ways(document: Document, environment: Environment) -> Iterator[str]:
 
 
 def _list_hosts(document: Document) -> list[str]:
-    hosts = []
+    hosts, certified = list[str](), list[str]()
     for at, text in walk_fields(document.value):
         if re.search(r"^spec\.(\w+\.)?(hosts?|hostnames?|fqdn|match)$|\.fqdn$", format_pattern(at)):
-            hosts.append(text)
-    return hosts
+            (certified if "tls" in at else hosts).append(text)
+    return hosts or certified
 
 
 def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str], frozenset[Guard]]]:

@@ -26,7 +26,7 @@ from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
-from kagent_render.sources.kinds import Source
+from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.references import is_agent, is_installation
 
 
@@ -159,11 +159,14 @@ def _list_shared(profiler: Profiler, view: RepositoryView, agents: list[Profile]
 
     find_profile(None).services += environment.graph.list_chart_services()
     used = {document for agent in agents for document in agent.documents}
+    installers = {environment.sources[controller] for controller in profiler.installation.controllers}
     for document, source in environment.sources.items():
         ref = document.ref
         if document in used or view.is_excluded(source.path):
             continue
-        if ref.kind.endswith("MCPServer") and is_primary(document) and profiler.installation.controllers:
+        # The unused servers of kagent's own chart come and go with its upgrades.
+        is_from_chart = isinstance(source, HelmSource) and source in installers
+        if installers and ref.kind.endswith("MCPServer") and is_primary(document) and not is_from_chart:
             profiler.add_unused_server(find_profile(source), document)
         # A plugin runs even if its PlatformAgent is installed from elsewhere.
         is_plugin = ref.kind == "AgentPlugin" and view.is_selected(source)

@@ -415,7 +415,8 @@ class Profiler:
         for index, entry in enumerate(get_list(agent.value, *v0.DECLARATIVE, "tools")):
             step = step_at(agent, *v0.DECLARATIVE, "tools", index)
             binding, called = get_field(entry, "mcpServer"), get_field(entry, "agent")
-            for server in self._connect(profile, step, binding, namespace) if binding else ():
+            has_server = bool(get_field(binding, "name"))
+            for server in self._connect(profile, step, binding, namespace) if has_server else ():
                 servers.append(server)
                 origin = Step(server.name, agent, (*step.field, "mcpServer", "toolNames"))
                 for name in map(str, get_list(binding, "toolNames") or server.list_tools()):
@@ -433,7 +434,7 @@ class Profiler:
                     profile.add_unknown(child, step._replace(text=f"{kind} {name} {problem}"), home, name)
                 for document in found:
                     self._add_v0_agent(profile, document, home, child, (*callers, written))
-            elif not binding:
+            elif not has_server:
                 profile.add_unknown(member, step._replace(text="a tool of an unknown type"), freeze(entry))
         self._add_v0_pod(profile, read_pod(agent, namespace, self.environment), member, servers)
 

@@ -377,7 +377,12 @@ def _list_server_grants(server: Server, environment: Environment) -> list[Grant]
         grants += _list_roles(name, [account]) if server.gaps else ()
     # The same URL can be routed to another program.
     path = tuple(step_at(hop, "spec") for hop in server.route.objects)
-    ends = [*server.route.external_hosts, *map("/".join, server.route.dead_ends)]
+    ends = [host for host in server.route.external_hosts if not server.address.startswith(f"{host}/")]
+    ends += (
+        "/".join(end)
+        for end in server.route.dead_ends
+        if not server.address.startswith(f"{end[1]}.{end[0]}/")
+    )
     for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps else ():
         grants.append(
             Grant((server.address, end), f"server {server.namespace}/{server.name}", f"leads to {end}", path)
@@ -619,7 +624,7 @@ def _list_repositories(
     spec = as_mapping(deployer.value.get("spec"))
     if isinstance(source, HelmSource) and not isinstance(source.release.chart, str):
         chart = source.release.chart
-        if chart.repository:
+        if chart.repository and not _KAGENT_IMAGE.fullmatch(_name_repository(chart.repository)):
             yield f"{_name_repository(chart.repository).removesuffix('/' + chart.name)}/{chart.name}", step
     # If several sources of an Application define an object, the last one wins.
     for entry in (

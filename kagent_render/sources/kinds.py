@@ -67,6 +67,7 @@ _AGENT_VALUES: Final = re.compile(
 )
 # Signs that a patch may point a Flux Kustomization at other files.
 _REDIRECTS: Final = re.compile(r"\b(Kustomization|Application)\b|spec[/.](path|source|components)")
+_SHARED_ROLE: Final = re.compile(rb"system:(serviceaccounts|authenticated)|k8s\.io/aggregate-to")
 _ROLES: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
 _VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
@@ -474,7 +475,9 @@ class KustomizeSource(Source):
         names = _split_names(self._text) | _split_names(values)
         if self.deploys_others() or mentions_kagent(values) or _VARIABLE_KIND.search(self._text):
             return True
-        if needs.reached and names & _ROLES:
+        # A role matters only if it is for a namespace or a name on a path, for a group, or for aggregation.
+        is_near = names & (needs.namespaces | needs.targets) or _SHARED_ROLE.search(self._text + values)
+        if needs.reached and names & _ROLES and is_near:
             return True
         # The graph has the written objects, but a patch or a variable can point them at something else.
         edits = [self.checkout.peek(path) for path in self.inputs - self.candidate.plan.resources]
@@ -638,7 +641,7 @@ class KustomizeSource(Source):
 
 def _names_agents(address: str) -> bool:
     """Return whether the name or address of a chart or directory suggests agents or their tools."""
-    words = split_words(address)
+    words = split_words(address.replace("kagent-dev", ""))  # That organization also publishes Substrate.
     return "crds" not in words and not words.isdisjoint(("kagent", "agents", "kmcp", "mcp"))
 
 
