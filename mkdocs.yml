@@ -36,6 +36,7 @@ nav:
   - concepts.md
 - Review:
   - guides/reviewing.md
+  - guides/clusters.md
   - guides/adopting.md
   - guides/migrating.md
   - guides/agent-plugins.md

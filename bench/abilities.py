@@ -1,13 +1,26 @@
-"""Measure what role bindings add to the time of `show`."""
+"""Measure what role bindings add to the time of `show`, and its time on a dump of a cluster."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from bench.measure import Result, Size, alternate, ratio_result
+from bench.measure import PROGRAM, PYTHON, Result, Size, alternate, ratio_result, run
 from bench.workspace import Repository
-from tests.access.objects import agent, binding, manifest, model, remote, to_yaml, uses, workload
+from tests.access.objects import (
+    Json,
+    agent,
+    binding,
+    grant,
+    manifest,
+    model,
+    remote,
+    rule,
+    to_yaml,
+    uses,
+    workload,
+)
 
 _SERVERS = 50
 _TOOLS = "k8s_get_resources k8s_get_events k8s_apply_manifest k8s_delete_resource"
@@ -43,3 +56,40 @@ def show(directory: Path, size: Size) -> Iterator[Result]:
     yield ratio_result(
         f"show {size.templates:,} agents and role bindings", ratio, 1.3, "without the bindings"
     )
+
+
+def _list_application(index: int) -> list[Json]:
+    """Return the eight objects of one application. The first ten are tool servers."""
+    name = f"team-{index % 100}/app-{index}"
+    variables = [{"name": f"SETTING_{number}", "value": f"value-{number}"} for number in range(20)]
+    image = {} if index < 10 else {"image": "example.com/app:1"}
+    service, deployment = workload(name, f"app-{index}", env=variables, **image)
+    replicas = manifest("ReplicaSet", name, "apps/v1", spec=deployment["spec"])
+    pod = manifest("Pod", name, spec=deployment["spec"]["template"]["spec"])
+    for owned, owner in ((replicas, deployment), (pod, replicas)):
+        owned["metadata"]["ownerReferences"] = [{"kind": owner["kind"], "name": f"app-{index}"}]
+    roles = grant(name, rule("get list create", "pods secrets configmaps"), account=name)
+    settings = manifest("ConfigMap", name, data={entry["name"]: entry["value"] for entry in variables})
+    return [service, deployment, replicas, pod, manifest("ServiceAccount", name), settings, *roles]
+
+
+def dump(directory: Path, size: Size) -> Iterator[Result]:
+    objects = [model(), binding("kube-system/reader", "view"), *grant("nodes", rule("list", "nodes"))]
+    for index in range(size.templates):
+        objects += _list_application(index)
+    for index in range(10):
+        objects.append(remote(f"app-{index}", f"http://app-{index}.team-{index}/mcp"))
+        objects.append(agent(uses(_TOOLS, server=f"app-{index}"), name=f"agent-{index}"))
+    for index, value in enumerate(objects):
+        applied = {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(value)}
+        value["metadata"] |= {"uid": f"{index:036}", "resourceVersion": str(index), "annotations": applied}
+    directory.mkdir(parents=True, exist_ok=True)
+    path = directory / "dump.json"
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}, indent=4))
+    with_input = ("sh", "-c", 'exec "$@" <"$0"', str(path))
+    ratio = alternate(
+        lambda: run(*with_input, PROGRAM, "show", "--no-cache", "-f", "-").cpu_seconds,
+        lambda: run(*with_input, PYTHON, "-c", "import json, sys; json.load(sys.stdin)").cpu_seconds,
+        size.rounds,
+    )
+    yield ratio_result(f"CPU of show on a dump of {len(objects):,} objects", ratio, 10, "json.load")

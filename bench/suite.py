@@ -16,7 +16,7 @@ from bench import (
     service_suite,
     yaml_positions,
 )
-from bench.abilities import show
+from bench.abilities import dump, show
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
@@ -288,6 +288,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "nested": nested_review,
     "render": render,
     "show": show,
+    "dump": dump,
     "overlay": overlay,
     "overlays": overlays,
     "plugins": plugins,

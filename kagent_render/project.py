@@ -157,9 +157,7 @@ class Project:
         """
         from kagent_render.pipeline.inventory import open_view
 
-        view = open_view(
-            self._root, dataclasses.replace(self._run_options(options), path=self.path), no_progress
-        )
+        view = open_view(dataclasses.replace(self._run_options(options), path=self.path), no_progress)
         servers = []
         for inferred in view.infer_roots():
             root = dataclasses.replace(self._root, config=inferred.config, inferred=inferred.inferred)

@@ -36,10 +36,12 @@ class CommandResult:
 class ControlPlane:
     """An API server that enforces RBAC and keeps its address and objects across restarts.
 
-    Use it as a context manager. No controllers or Pods run, and namespaces need not be created.
+    Use it as a context manager. No controllers or Pods run, and namespaces need not be created. `flags` are
+    passed to kube-apiserver.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *flags: str) -> None:
+        self._flags = flags
         etcd, self._program = find_program("etcd"), find_program("kube-apiserver")
         self._cleanup = contextlib.ExitStack()
         self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="apiserver-")))
@@ -88,6 +90,7 @@ class ControlPlane:
             "--service-account-signing-key-file=server.key",
             "--service-cluster-ip-range=10.96.0.0/16",
             "--disable-admission-plugins=NamespaceLifecycle",
+            *self._flags,
         )
         deadline = time.monotonic() + _START_SECONDS
         while self._process.poll() is None and time.monotonic() < deadline:

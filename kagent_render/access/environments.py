@@ -55,6 +55,11 @@ class Environment:
         """Its roles and bindings."""
         return Rbac(self.graph.objects)
 
+    @cached_property
+    def assumption(self) -> str:
+        """Why any account may have more roles than `rbac` knows. Empty if all bindings were read."""
+        return max((source.assumption for source in self.stacks), default="")
+
     def find(self, kind: str, namespace: str | None, name: str) -> list[Document]:
         """Return the definitions of an object. There are several only if some of them are assumed."""
         return [found for found in self.graph.find(kind, namespace, name) if found.ref.kind == kind]

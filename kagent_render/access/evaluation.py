@@ -21,7 +21,7 @@ from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.hub import Variant
 from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.packages.package import Package
-from kagent_render.manifests.toolpins import read_pins
+from kagent_render.manifests.toolpins import ToolPin, read_pins
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.inferred import CompiledObjects, is_same_object
@@ -85,14 +85,19 @@ def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
             yield grant
 
 
-def evaluate(view: RepositoryView, compiled: Sequence[tuple[Root, Preparation]]) -> list[Access]:
+def evaluate(
+    view: RepositoryView,
+    compiled: Sequence[tuple[Root, Preparation]],
+    pins: Mapping[tuple[str, str], ToolPin | None] | None = None,
+) -> list[Access]:
     """Return the access of the selected agents in each environment.
 
     Args:
         view: One version of a repository, with a complete inventory.
         compiled: Its projects. They supply only what no manifest says, such as the runtime of a Harness.
+        pins: Replaces the tool pins at the top of the repository.
     """
-    projects = {"": ProjectSettings(pins=read_pins(view.top.files).by_server)}
+    projects = {"": ProjectSettings(pins=pins or read_pins(view.top.files).by_server)}
     for root, preparation in compiled:
         if not root.inferred:
             assert root.config is not None

@@ -30,7 +30,7 @@ class Finding:
         agents: The affected agents, as `NAMESPACE/NAME`. Empty if it is about the installation or a file.
         environment: Empty if the repository has only one.
         file: The file that causes it, relative to the repository.
-        line: The 1-based line in that file.
+        line: The 1-based line in that file. It is 0 if `file` names an object in a cluster.
     """
 
     rule: str

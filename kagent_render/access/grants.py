@@ -34,6 +34,8 @@ class Step(NamedTuple):
 
     def __str__(self) -> str:
         position = self.position
+        if position and not position.line:  # It is an object in a cluster.
+            return f"{self.text} ({position.path})"
         return f"{self.text} ({position.path}:{position.line})" if position else self.text
 
 

@@ -242,7 +242,7 @@ class Accounts:
         is_defined = not environment.assumed.issuperset(environment.find("ServiceAccount", *name))
         if not (is_defined or is_generated or name[1] == "default"):
             assumption = assumption or f"{title} is not in the repository"
-        if assumption:
+        if assumption := assumption or environment.assumption:
             roles.append(BoundRole(ANY, EVERYTHING, assumption=assumption))
         return Account(name, roles, user._replace(text=title))
 

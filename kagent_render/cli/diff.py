@@ -11,6 +11,7 @@ import click
 from kagent_render.cli.options import (
     CliOptions,
     charts_option,
+    cluster_options,
     offline_option,
     shared_options,
     staged_option,
@@ -23,6 +24,7 @@ from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.review.annotations import format_annotations
+from kagent_render.review.cluster import diff_cluster
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
 from kagent_render.review.model import Review, review_to_json
@@ -46,7 +48,8 @@ FORMATS = ("text", "json", "markdown", "html", "github")
     type=click.Choice(["risk", "widening"]),
     help="Exit with 1 on a risky change, or on any gain in access.",
 )
-@shared_options(path_option, staged_option, offline_option, charts_option, formats=FORMATS)
+@click.option("--environment", metavar="NAME", help="The environment that --cluster is compared with.")
+@shared_options(path_option, staged_option, cluster_options, offline_option, charts_option, formats=FORMATS)
 def command(
     options: CliOptions,
     base: str | None,
@@ -54,12 +57,15 @@ def command(
     output_branch: str | None,
     exit_code: bool,
     fail_on: str | None,
+    environment: str | None,
 ) -> None:
     """Show how agents changed between two revisions, and whether they gain access.
 
     By default, this compares the last commit with the working tree, or with the index if you pass `--staged`.
     `diff main` starts from the merge base with `main`, and `main...` also ignores uncommitted edits. If the
     last argument is a directory instead of a revision, it has the same effect as `--path`.
+
+    `--cluster` reports the agents and grants that a cluster has, and that BASE or the working tree lacks.
     """
     last = head or base
     if last and options.path == Path() and _names_directory(last):
@@ -69,8 +75,15 @@ def command(
             raise RenderError(f"`{name}` is not a Git revision", f"to select the directory, write `./{name}`")
         options = dataclasses.replace(options, path=Path(last))
         base, head = (base if head else None), None
+    if options.reads_cluster and (head or output_branch):
+        raise click.UsageError("`--cluster` cannot be used with HEAD or `--output-branch`")
+    if environment and not options.reads_cluster:
+        raise click.UsageError("`--environment` requires `--cluster`")
     with show_progress(options) as progress:
-        review = diff_revisions(base, head, options, progress, output_branch)
+        if options.reads_cluster:
+            review = diff_cluster(base, environment, options.context, options, progress)
+        else:
+            review = diff_revisions(base, head, options, progress, output_branch)
     if options.format == "json":
         _print_json(review)
     else:

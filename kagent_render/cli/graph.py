@@ -13,6 +13,7 @@ import click
 
 from kagent_render.cli.options import (
     CliOptions,
+    cluster_options,
     offline_option,
     shared_options,
     source_options,
@@ -46,7 +47,7 @@ _KIND_WIDTH = len("RemoteMCPServer")
 
 @click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(source_options, offline_option, formats=FORMATS)
+@shared_options(source_options, cluster_options, offline_option, formats=FORMATS)
 @click.option(
     "--impact", "query", metavar="OBJECT", help="List the agents that a change to OBJECT would affect."
 )

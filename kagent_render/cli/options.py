@@ -40,6 +40,8 @@ class CliOptions(RunOptions):
         color_mode: The value of `--color`.
         verbose: Show notes and do not shorten lists.
         max_size: The maximum size of Markdown output. GitHub allows 65,536 characters in a comment.
+        reads_cluster: The value of `--cluster`.
+        context: The kubeconfig context of that cluster, if not the current one.
     """
 
     locked: bool = False
@@ -47,6 +49,8 @@ class CliOptions(RunOptions):
     color_mode: str = "auto"
     verbose: bool = False
     max_size: int = 65_536
+    reads_cluster: bool = False
+    context: str | None = None
 
     @property
     def color(self) -> bool:
@@ -67,6 +71,10 @@ source_options = add_options(
     staged_option,
     rev_option,
     _input("-f", "--filename", type=click.Choice(["-"]), metavar="-", help="Read the manifests from stdin."),
+)
+cluster_options = add_options(
+    _input("--cluster", "reads_cluster", is_flag=True, help="Read a cluster with kubectl."),
+    _input("--context", metavar="NAME", help="The kubeconfig context for --cluster."),
 )
 
 _downloads = option_section("Downloads")
@@ -133,6 +141,10 @@ def _parse_options(values: dict[str, Any]) -> CliOptions:
     reads_stdin = values.pop("filename", None) is not None
     if sum((values.get("staged", False), values.get("revision") is not None, reads_stdin)) > 1:
         raise click.UsageError("`--staged`, `--rev` and `-f` cannot be used together")
+    if values.get("reads_cluster") and (reads_stdin or values.get("staged") or values.get("revision")):
+        raise click.UsageError("`--cluster` cannot be used with `--staged`, `--rev` or `-f`")
+    if values.get("context") is not None and not (values["context"] and values["reads_cluster"]):
+        raise click.UsageError("`--context` requires a name and `--cluster`")
     if reads_stdin and sys.stdin is None:
         raise click.UsageError("cannot use `-f -` because stdin is closed")
     if values["namespace"] is not None and not NAMESPACE_PATTERN.fullmatch(values["namespace"]):

@@ -29,10 +29,11 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
-from kagent_render.pipeline.inventory import RepositoryView
+from kagent_render.pipeline.inventory import RepositoryView, select_cluster
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_repository_files, open_roots
 from kagent_render.review.model import Unreviewed
+from kagent_render.sources.cluster import Kubectl, read_dump
 from kagent_render.sources.references import is_agent
 
 
@@ -105,8 +106,14 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
     a project's configuration is invalid.
 
     Raises:
-        RenderError: An argument is neither an agent nor a directory.
+        RenderError: An argument is neither an agent nor a directory, or the cluster cannot be read.
     """
+    if options.reads_cluster:
+        with show_progress(options) as progress:
+            progress("Reading the cluster")
+            options = select_cluster(options, Kubectl(options.context).read(options.jobs))
+    elif options.stdin and (dump := read_dump(options.stdin)):
+        options = select_cluster(options, dump)
     paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
     projects = {}
     known: dict[Owner, str] = {}
@@ -158,7 +165,7 @@ def _open(options: CliOptions) -> list[Selection]:
     roots = view.infer_roots()
     if not compiled and not roots:
         # An empty project lets the caller say what could not be read. Otherwise report the missing project.
-        roots = [view.open_empty_root()] if view.gaps else [_report_no_agents(options)]
+        roots = [view.open_empty_root()] if view.gaps or options.cluster else [_report_no_agents(options)]
     compiled += [(root, _compile(root, options)) for root in roots]
     access = evaluate(view, compiled)
     return [
@@ -224,4 +231,5 @@ def print_projects(
         for file in unreviewed:
             click.echo(printable(f"  {file.path}: {file.message} [{file.reason.value}]"))
     elif not any(project.agents for project in projects):
-        click.echo("no agents found; run `kagent-render check -v` for details", err=True)
+        advice = " in the cluster" if options.reads_cluster else "; run `kagent-render check -v` for details"
+        click.echo(f"no agents found{advice}", err=True)

@@ -15,6 +15,7 @@ from kagent_render.access.table import format_html, format_markdown, format_tabl
 from kagent_render.cli.options import (
     CliOptions,
     charts_option,
+    cluster_options,
     offline_option,
     shared_options,
     source_options,
@@ -61,7 +62,13 @@ _Row = tuple[str, Iterable[str]]
 
 @click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(source_options, offline_option, charts_option, formats=("text", "json", "markdown", "html"))
+@shared_options(
+    source_options,
+    cluster_options,
+    offline_option,
+    charts_option,
+    formats=("text", "json", "markdown", "html"),
+)
 def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     """Show what agents can do, and their prompts, models, tools, Secrets and sub-agents.
 

@@ -124,7 +124,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         if config.replaces_runtimes:  # Only a local run may depend on a downloaded chart.
             from kagent_render.pipeline.inventory import find_chart_objects
 
-            documents += find_chart_objects(root, documents, options, progress)
+            documents += find_chart_objects(documents, options, progress)
         preparation = prepare(
             documents,
             config,

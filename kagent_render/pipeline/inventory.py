@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
@@ -21,9 +21,16 @@ from kagent_render.manifests.config import OciConfig, compile_filter, config_pat
 from kagent_render.manifests.objects import is_foreign_agent
 from kagent_render.pipeline.cache import RenderCache, cache_key, open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.roots import Root, open_directory, open_roots_at
+from kagent_render.pipeline.roots import (
+    EMPTY_TREE,
+    Root,
+    open_directory,
+    open_repository_files,
+    open_roots_at,
+)
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.checkout import Checkout, is_within, parent_paths
+from kagent_render.sources.cluster import Cluster, ClusterSource
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.graph import ObjectGraph
@@ -33,6 +40,8 @@ from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.readers import WorkTree
 from kagent_render.sources.references import is_agent, list_references
 from kagent_render.sources.releases import Release, RemoteChart, read_listed
+
+_Options = TypeVar("_Options", bound=RunOptions)
 
 _CHART_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "ConfigMap")
 _OWN_DIRECTORIES: Final = (".kagent/artifacts", ".kagent/tools", ".kagent/tests")
@@ -140,6 +149,8 @@ class RepositoryView:
         self.inventory: Inventory = Inventory(
             checkout, self._is_skipped, self._charts.fetch, self._list_charts(files), unreadable
         )
+        if options.cluster:
+            self.inventory.use_only(ClusterSource(self.inventory.context, options.cluster))
 
     def _relative(self, root: Root) -> str:
         return root.repo_path.removeprefix(self.top.repo_path).lstrip("/")
@@ -238,16 +249,21 @@ class RepositoryView:
         )
 
 
-def open_view(root: Root, options: RunOptions, progress: Progress) -> RepositoryView:
-    """Return the repository around a project, with a complete inventory."""
+def select_cluster(options: _Options, cluster: Cluster) -> _Options:
+    """Return options that read a cluster and no file, so that the current directory makes no difference."""
+    return replace(options, cluster=cluster, revision=EMPTY_TREE, staged=False, stdin=b"")
+
+
+def open_view(options: RunOptions, progress: Progress) -> RepositoryView:
+    """Return the repository or cluster that the options select, with a complete inventory."""
     with open_render_cache(enabled=options.uses_render_cache) as builds:
-        view = RepositoryView(options, root.repository_files, builds, progress, {})
+        view = RepositoryView(options, open_repository_files(options), builds, progress, {})
         view.inventory.complete()
     return view
 
 
 def find_chart_objects(
-    root: Root, documents: Sequence[Document], options: RunOptions, progress: Progress
+    documents: Sequence[Document], options: RunOptions, progress: Progress
 ) -> list[Document]:
     """Return the models, MCP servers and prompts that a project lacks and that a Helm release supplies.
 
@@ -262,7 +278,7 @@ def find_chart_objects(
                     missing.append(reference)
     if not missing:
         return []
-    inventory = open_view(root, options, progress).inventory
+    inventory = open_view(options, progress).inventory
     found = {}
     for reference in missing:
         for document in inventory.graph.find(reference.kind, reference.namespace, reference.name):

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from kagent_render.sources.cluster import Cluster
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,6 +49,7 @@ class RunOptions(Options):
         namespace: Overrides `spec.namespace`, the namespace for objects that have none.
         top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
         local_skills: Maps skill names to local directories to use instead. Set only for a preview.
+        cluster: Read these objects instead of files. Set it with `select_cluster`.
     """
 
     path: Path
@@ -56,6 +60,7 @@ class RunOptions(Options):
     namespace: str | None = None
     top: Path | None = None
     local_skills: Mapping[str, Path] | None = None
+    cluster: Cluster | None = None
 
     @property
     def uses_render_cache(self) -> bool:

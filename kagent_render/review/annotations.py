@@ -15,6 +15,7 @@ def format_annotations(review: Review) -> Iterator[str]:
     for finding in review.findings:
         file = one_line(finding.file).replace("%", "%25").replace(":", "%3A").replace(",", "%2C")
         text = one_line(": ".join(filter(None, [format_list(finding.agents, 4), finding.message])))
-        place = f"file={file},line={finding.line},title=Agent review ({finding.rule})"
+        place = f"file={file},line={finding.line}," if finding.line else ""  # A cluster has no files.
+        place += f"title=Agent review ({finding.rule})"
         commands.append(f"::error {place}::{text.replace('%', '%25')}")
     return iter(dict.fromkeys(commands))  # Several environments may share one file.

@@ -47,7 +47,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import output_path
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import has_tests
-from kagent_render.pipeline.inventory import RepositoryView
+from kagent_render.pipeline.inventory import RepositoryView, open_view
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
     EMPTY_TREE,
@@ -141,6 +141,18 @@ def diff_revisions(
             missing_project_hint(after.options),
         )
     return review
+
+
+def load_version(revision: str | None, options: RunOptions, progress: Progress) -> Side:
+    """Load one revision, by default the working tree. Raise `RenderError` if it does not exist."""
+    ref = SideRef("the working tree")
+    if revision:
+        ref = SideRef(revision, _resolve_revision(_nearest_existing_directory(options.path), revision))
+    side = _make_side(ref, options)
+    for root in open_existing_roots(side.options, nested=True):
+        side.projects[root.repo_path] = load_snapshot(root, side.options, progress, sources_only=True)
+    side.view = open_view(side.options, progress)
+    return side
 
 
 def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> tuple[Side, Side]:

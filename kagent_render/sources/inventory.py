@@ -139,6 +139,10 @@ class Inventory:
         """The files from which kustomize generates Secrets."""
         return {path for build in self.context.finder.all_candidates for path in build.plan.secret_files}
 
+    def use_only(self, source: Source) -> None:
+        """Replace the sources by one that is built and knows all of its gaps, such as a cluster."""
+        self.sources, self.gaps, self._is_indexed = [source], source.gaps, False
+
     def list_identities(self) -> set[tuple[str, str]]:
         """Return the `Source.identity` of everything that is known so far, whether built or not."""
         return {source.identity for source in (*self.sources, *self._releases)}

@@ -188,6 +188,8 @@ class Source:
     """Whether nothing in the repository says how the objects are deployed."""
     is_remote = False
     """Whether building needs a download."""
+    assumption = ""
+    """Why any account may have roles that are not among `objects`, if so."""
 
     def __init__(
         self, context: Context, label: str, path: str, parent: Source | None, definition: Document | None

@@ -1,0 +1,89 @@
+"""Compare a cluster with Git. Only agents and grants are compared, so other drift is not reported."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kagent_render.access.evaluation import Access, evaluate
+from kagent_render.access.findings import compare_access
+from kagent_render.access.report import list_claim_errors
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.pipeline.inventory import open_view, select_cluster
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.review.abilities import compare_abilities
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.diff import load_version
+from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, Unreviewed
+from kagent_render.sources.cluster import CUSTOM_GROUPS, Kubectl
+
+
+def diff_cluster(
+    revision: str | None,
+    environment: str | None,
+    context: str | None,
+    options: RunOptions,
+    progress: Progress,
+) -> Review:
+    """Return the agents and grants that a cluster has and Git does not.
+
+    Args:
+        revision: The base. Defaults to the working tree.
+        environment: The name of the cluster's environment. It is needed if the base has several.
+        context: The cluster's kubeconfig context. Defaults to the current one.
+        options: Where to look for agents and how to build them.
+        progress: Called with a description of each step.
+
+    Raises:
+        RenderError: The revision or the environment does not exist, or the cluster cannot be read.
+    """
+    side = load_version(revision, options, progress)
+    base, kubectl = _choose_environment(side.access, environment), Kubectl(context)
+    progress("Reading the cluster")
+    cluster = kubectl.remove_defaults(kubectl.read(options.jobs), base.environment.graph)
+    # A policy of a kind that we do not list would seem to have been removed.
+    policies = [found for found in base.environment.sources if found.ref.kind.endswith("Policy")]
+    unlisted = [policy for policy in policies if policy.ref.group not in CUSTOM_GROUPS]
+    view = open_view(
+        select_cluster(options, replace(cluster, objects=[*cluster.objects, *unlisted])), progress
+    )
+    # Pins are never deployed, so those in Git describe the cluster's servers too.
+    pins = {name: pin for profile in base.profiles for name, pin in profile.project.pins.items()}
+    (head,) = evaluate(view, [], pins)
+    comparison = compare_access([base], [head])
+
+    known = {(profile.namespace, profile.name) for profile in base.profiles}
+    agents, subjects = [profile for profile in head.profiles if profile.document], []
+    for agent in agents:
+        gains = tuple(change for change in compare_abilities([agent], comparison) if change.widens)
+        kind = ChangeKind.CHANGED if (agent.namespace, agent.name) in known else ChangeKind.ADDED
+        if gains or kind is ChangeKind.ADDED:
+            subjects.append(Subject(SubjectType.PAIR, f"{agent.namespace}/{agent.name}", "", kind, gains))
+    ref = SideRef("the cluster (only access is compared)")
+    errors = [SideErrors(ref, view.top, list_claim_errors(agents))]
+    for project in side.projects.values():
+        errors.append(
+            SideErrors(side.ref, project.root, [found for found in project.diagnostics if found.is_error])
+        )
+    return Review(
+        side.ref,
+        ref,
+        tuple(subjects),
+        {SubjectType.PAIR: len(agents) - len(subjects)},
+        tuple(group for group in errors if group.errors),
+        unreviewed=tuple(Unreviewed(gap.path, gap.reason, gap.message, gap.remedy) for gap in view.gaps),
+        unread=len({gap.path for gap in side.view.gaps}),
+        findings=tuple(comparison.findings),
+    )
+
+
+def _choose_environment(accesses: Sequence[Access], name: str | None) -> Access:
+    by_name = {access.environment.name: access for access in accesses}
+    if access := by_name.get(name or ""):
+        return access
+    message = f"no environment is named `{name}`" if name else "the repository has several environments"
+    hint = f"pass `--environment` with one of {', '.join(f'`{known}`' for known in by_name)}"
+    raise RenderError(
+        printable(message), printable(hint) if accesses[1:] else "omit it, since there is only one"
+    )
