@@ -12,8 +12,9 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.inventory import open_view, select_cluster
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.review import topics
 from kagent_render.review.abilities import compare_abilities
-from kagent_render.review.changes import ChangeKind
+from kagent_render.review.changes import Change, ChangeKind, Effect
 from kagent_render.review.diff import load_version
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, Unreviewed
 from kagent_render.sources.cluster import CUSTOM_GROUPS, Kubectl
@@ -58,7 +59,9 @@ def diff_cluster(
     for agent in agents:
         gains = tuple(change for change in compare_abilities([agent], comparison) if change.widens)
         kind = ChangeKind.CHANGED if (agent.namespace, agent.name) in known else ChangeKind.ADDED
-        if gains or kind is ChangeKind.ADDED:
+        if kind is ChangeKind.ADDED:
+            gains += (Change(topics.ENTRY_POINT, "", "outside Git", kind, Effect.WIDENS),)
+        if gains:
             subjects.append(Subject(SubjectType.PAIR, f"{agent.namespace}/{agent.name}", "", kind, gains))
     ref = SideRef("the cluster (only access is compared)")
     errors = [SideErrors(ref, view.top, list_claim_errors(agents))]

@@ -210,7 +210,7 @@ def test_no_write_and_no_secret(cluster: Cluster, repo: Repository) -> None:
     )
     with applied(cluster.plane, [hostile]):
         for command in ("graph", "diff"):
-            assert "hostile" in cluster.run(repo.path, command).out
+            assert "ops/hostile" in cluster.run(repo.path, command).out
     events = [json.loads(line) for line in cluster.audit_log.read_text().splitlines()]
     assert {event["verb"] for event in events} == {"get", "list"}
     resources = {event.get("objectRef", {}).get("resource") for event in events}
