@@ -48,7 +48,7 @@ FORMATS = ("text", "json", "markdown", "html", "github")
     type=click.Choice(["risk", "widening"]),
     help="Exit with 1 on a risky change, or on any gain in access.",
 )
-@click.option("--environment", metavar="NAME", help="The environment that --cluster is compared with.")
+@click.option("--environment", metavar="NAME", help="The cluster's environment in Git.")
 @shared_options(path_option, staged_option, cluster_options, offline_option, charts_option, formats=FORMATS)
 def command(
     options: CliOptions,
@@ -61,11 +61,9 @@ def command(
 ) -> None:
     """Show how agents changed between two revisions, and whether they gain access.
 
-    By default, this compares the last commit with the working tree, or with the index if you pass `--staged`.
-    `diff main` starts from the merge base with `main`, and `main...` also ignores uncommitted edits. If the
-    last argument is a directory instead of a revision, it has the same effect as `--path`.
-
-    `--cluster` reports the agents and grants that a cluster has, and that BASE or the working tree lacks.
+    By default, this compares the last commit with the working tree. `diff main` starts from the merge base,
+    and `main...` also ignores uncommitted edits. A directory as the last argument acts as `--path`.
+    `--cluster` reports access that only the cluster has.
     """
     last = head or base
     if last and options.path == Path() and _names_directory(last):

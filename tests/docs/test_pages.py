@@ -18,6 +18,8 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--filter",
     "--force-conflicts",
     "--prune",
+    "--read-only",
+    "--disable-write",
     "--server-side",
     "--ingress-allowed-spiffe-ids",
     "--preview",
