@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Final
 
-from kagent_render.access.grants import Step
+from kagent_render.access.steps import Step
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from kagent_render.access.environments import Environment
-from kagent_render.access.grants import Guard, Step, freeze
-from kagent_render.access.pods import Setting, read_pod, step_at
+from kagent_render.access.pods import Setting, read_pod
+from kagent_render.access.steps import Guard, Step, freeze, step_at
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.v0 import format_pattern
@@ -20,8 +20,8 @@ from kagent_render.sources.references import is_installation
 from kagent_render.sources.routes import pod_template
 
 _GUARD_NAME: Final = re.compile(
-    r"(?i)(?<!o)auth|oidc|jwt|whitelist|allow|deny|source-?range|cidr|middleware|plugins|snippet|internal"
-    r"|scheme|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
+    r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
+    r"|snippet|internal|scheme|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
 _BYPASS_NAME: Final = re.compile(r"(?i)skip.auth|trusted.ip|satisfy|enable-global-auth|funnel")
@@ -106,24 +106,24 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
     """Yield the routes, load balancers and unknown objects that lead to a Service."""
     graph = environment.graph
     for chain in graph.list_ways_in(namespace, name):
-        ways = list(_list_ways(chain[-1], environment))
+        # A route can have a guarded rule for one backend, and an open rule for another.
+        backend = (chain[-2].ref.name or "") if chain[1:] else name
+        ways = list(_list_ways(chain[-1], backend, environment))
         if not ways:
             continue
-        # A route can have a guarded rule for one backend, and an open rule for another.
-        backend = chain[-2].ref.name if chain[1:] else name
         inside = graph.routes.trace(f"{name}.{namespace}.svc", namespace).objects
-        guards = read_guards(environment, [*chain, *inside])
+        guards = read_guards(environment, [*chain, *inside, *graph.routes.list_gateways(chain[-1])])
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
         for document in chain:
             for setting in _list_settings(document, environment):
                 if _BYPASS_NAME.search(setting.name):
                     yield Entrance(f"{ways[0]} by {setting.name}", frozenset([setting.value]), guards, steps)
-        for paths, filters in _list_rules(chain[-1], backend or ""):
+        for paths, filters in _list_rules(chain[-1], backend):
             for way in ways:
                 yield Entrance(way, paths, guards | filters, steps)
 
 
-def _list_ways(document: Document, environment: Environment) -> Iterator[str]:
+def _list_ways(document: Document, backend: str, environment: Environment) -> Iterator[str]:
     """Yield the addresses at which an object accepts requests from outside the cluster."""
     kind, spec = document.ref.kind, as_mapping(document.value.get("spec"))
     annotations = as_mapping(get_field(document.value, "metadata", "annotations"))
@@ -140,17 +140,21 @@ def _list_ways(document: Document, environment: Environment) -> Iterator[str]:
         gateways = [spec.get("ingressClassName") or annotations.get("kubernetes.io/ingress.class")]
         gateways += [*get_list(spec, "gateways"), *get_list(spec, "entryPoints")]
         gateways += (get_field(parent, "name") for parent in get_list(spec, "parentRefs"))
-        hosts = _list_hosts(document)
+        hosts = _list_hosts(document, backend)
         for gateway in () if hosts else environment.graph.routes.list_gateways(document):
-            hosts += _list_hosts(gateway)
+            hosts += _list_hosts(gateway, backend)
         for host in hosts or ["any host"]:
             for name in list(filter(None, gateways)) or [kind]:
                 yield f"{host} on {name}"
 
 
-def _list_hosts(document: Document) -> list[str]:
+def _list_hosts(document: Document, backend: str) -> list[str]:
     hosts, certified = list[str](), list[str]()
     for at, text in walk_fields(document.value):
+        if at[1:2] in (("rules",), ("routes",)) and freeze(backend) not in freeze(
+            get_field(document.value, *at[:3])
+        ):
+            continue  # This rule is for another application.
         if re.search(r"^spec\.(\w+\.)?(hosts?|hostnames?|fqdn|match)$|\.fqdn$", format_pattern(at)):
             (certified if "tls" in at else hosts).append(text)
     return hosts or certified
@@ -175,8 +179,9 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str],
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
     """Yield the annotations of a route or Service, or the options of a login proxy."""
     if not pod_template(document):
-        for key, value in as_mapping(get_field(document.value, "metadata", "annotations")).items():
-            yield Setting(f"annotation {key}", str(value), step_at(document, "metadata", "annotations", key))
+        for at in (("metadata", "annotations"), ("spec", "infrastructure", "annotations")):
+            for key, value in as_mapping(get_field(document.value, *at)).items():
+                yield Setting(f"annotation {key}", str(value), step_at(document, *at, key))
         if ranges := get_field(document.value, "spec", "loadBalancerSourceRanges"):
             yield Setting("loadBalancerSourceRanges", freeze(ranges), step_at(document, "spec"))
     elif "auth" in (document.ref.name or ""):

@@ -8,10 +8,11 @@ from functools import cache, cached_property
 
 from kagent_render.access.entrances import Installation
 from kagent_render.access.environments import Environment, find_environments
-from kagent_render.access.grants import MAY_NOT_BE_DEPLOYED, Grant
+from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
 from kagent_render.access.profiles import Profile, Profiler, ProjectSettings, Runtime
 from kagent_render.access.rules import RULES
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.settings import effective_image

@@ -10,10 +10,11 @@ from difflib import SequenceMatcher
 from typing import NamedTuple
 
 from kagent_render.access.evaluation import Access
-from kagent_render.access.grants import Baseline, Grant, Guard, Step
+from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
 from kagent_render.access.rules import RULES
+from kagent_render.access.steps import Guard, Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields

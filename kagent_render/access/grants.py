@@ -2,54 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kagent_render.access.profiles import ToolPower
 from kagent_render.access.rbac import ANY, EVERYTHING, Permissions
-from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
-from kagent_render.common.formats.document import Document
-
-if TYPE_CHECKING:
-    from kagent_render.access.profiles import ToolPower
-
-MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
-
-
-class Step(NamedTuple):
-    """One link in the path to a grant: a field of an object, or else a `place` in a file."""
-
-    text: str
-    document: Document | None = None
-    field: FieldPath = ()
-    place: SourcePosition | None = None
-
-    @property
-    def position(self) -> SourcePosition | None:
-        """The file and line. Finding them is slow, so ask only in order to display them."""
-        return _locate(self.document, self.field) if self.document else self.place
-
-    def __str__(self) -> str:
-        position = self.position
-        if position and not position.line:  # It is an object in a cluster.
-            return f"{self.text} ({position.path})"
-        return f"{self.text} ({position.path}:{position.line})" if position else self.text
-
-
-@lru_cache(maxsize=4096)
-def _locate(document: Document, at: FieldPath) -> SourcePosition:
-    return document.position(at)
-
-
-@dataclass(frozen=True, slots=True)
-class Guard:
-    """Something that restricts a grant, such as a login. Only `value` is compared, and only `step` shown."""
-
-    value: Hashable
-    step: Step = field(compare=False)
+from kagent_render.access.steps import Guard, Step
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,8 +87,3 @@ class Baseline:
 def _subtract_extents(extent: Permissions, held: frozenset[Permissions]) -> Permissions:
     union = frozenset().union(*held)
     return frozenset(permission for permission in extent if not permission.is_within(union))
-
-
-def freeze(value: object) -> str:
-    """Return JSON data in a hashable form that does not depend on the order of its keys."""
-    return json.dumps(value, sort_keys=True)

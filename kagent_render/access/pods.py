@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from kagent_render.access.catalog import Program, recognize
 from kagent_render.access.environments import Environment
-from kagent_render.access.grants import Step, freeze
 from kagent_render.access.powers import Account
+from kagent_render.access.steps import Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests import v0
@@ -155,11 +155,6 @@ def _split(name: str, value: object, step: Step) -> Iterator[Setting]:
             yield Setting(f"setting {name}: {key}", freeze(part), step)
     else:
         yield Setting(f"setting {name}", re.sub(r"(?m)^\s*(#.*)?\n", "", f"{value}\n").strip(), step)
-
-
-def step_at(document: Document, *at: str | int) -> Step:
-    """Return the place of a field, under the name of its object."""
-    return Step(f"{document.ref.kind} {document.ref.name}", document, at)
 
 
 def read_pod(document: Document, namespace: str, environment: Environment) -> Pod:

@@ -12,7 +12,6 @@ from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
 from kagent_render.access.environments import Environment
-from kagent_render.access.grants import Step
 from kagent_render.access.rbac import (
     ANY,
     EVERYTHING,
@@ -21,6 +20,7 @@ from kagent_render.access.rbac import (
     Permissions,
     parse_permissions,
 )
+from kagent_render.access.steps import Step
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.routes import NamespacedName

@@ -15,11 +15,11 @@ from typing import Final, NamedTuple
 from kagent_render.access.catalog import KAGENT_TOOLS
 from kagent_render.access.entrances import read_installation
 from kagent_render.access.environments import Environment
-from kagent_render.access.grants import MAY_NOT_BE_DEPLOYED, Step, freeze
-from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod, step_at
+from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Accounts, Power, named_extent
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.servers import CHART_SERVER, Headers, Login, Server
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0

@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from kagent_render.access.claims import ANNOTATION
-from kagent_render.access.pods import step_at
 from kagent_render.access.profiles import Profile, ToolPower
 from kagent_render.access.rbac import ANY, Permissions
+from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.manifests.toolpins import Ability
 

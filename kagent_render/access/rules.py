@@ -15,15 +15,16 @@ from typing import Final
 
 from kagent_render.access.entrances import list_entrances, read_guards, read_installation
 from kagent_render.access.environments import Environment, read_destination
-from kagent_render.access.grants import Grant, Guard, Step, freeze
+from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
 from kagent_render.access.known_fields import read_unknown_fields
-from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod, step_at
+from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
 from kagent_render.access.rbac import ANY, EVERYTHING, Permission
 from kagent_render.access.report import format_permissions
 from kagent_render.access.servers import Server, normalize_address
+from kagent_render.access.steps import Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
@@ -171,12 +172,23 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         # An agent's Pod has its conversations, and a proxy or a trace collector receives them.
         for connection in _list_addresses(pod):
             yield from _send(connection._replace(tokens=[_CONVERSATIONS]), environment)
+    yield from _list_chart_secrets(profile)
     # A snapshot holds a sandbox's memory, and the controller and the tools URL receive its messages.
     for holder in filter(None, [profile.project.config, *(pod.document for pod in profile.pods)]):
         for at, text in walk_fields(holder.value):
             if at[-1] in ("snapshotLocation", "toolsUrl") or at[-2:] == ("snapshotPolicy", "location"):
                 place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
                 yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
+
+
+def _list_chart_secrets(profile: Profile) -> Iterator[Grant]:
+    # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
+    for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
+        for found in source.guess_secrets(profile.environment.graph):
+            yield from _list_origins(
+                SecretUse(found.ref.namespace or "", found.ref.name or "", ANY, step_at(found)),
+                profile.environment,
+            )
 
 
 def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:

@@ -17,10 +17,10 @@ from kagent_render.access.catalog import (
 )
 from kagent_render.access.claims import Claims
 from kagent_render.access.environments import Environment
-from kagent_render.access.grants import Step
 from kagent_render.access.pods import Pod, read_pod
 from kagent_render.access.powers import Account, Accounts, Power, describe_role, named_extent
 from kagent_render.access.rbac import ANY, EVERYTHING
+from kagent_render.access.steps import Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, get_list
@@ -82,6 +82,12 @@ class Server:
             self.route = routes.trace_server(with_default_namespace(origin.document, namespace))
         else:
             self.route = routes.trace(url, namespace)
+        # A program in the catalog is no proxy, whatever addresses it is given.
+        if (direct := self.route.unproxied) and all(
+            read_pod(workload, account[0], environment).programs
+            for workload, account in direct.accounts_by_workload
+        ):
+            self.route = direct
         for workload, account in self.route.accounts_by_workload:
             self._add_workload(workload, account)
         self._add_hosts(headers)

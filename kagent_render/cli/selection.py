@@ -12,9 +12,9 @@ from pathlib import Path
 import click
 
 from kagent_render.access.evaluation import Access, evaluate
-from kagent_render.access.grants import Step
 from kagent_render.access.profiles import Profile, ProjectSettings
 from kagent_render.access.report import list_claim_errors
+from kagent_render.access.steps import Step
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from kagent_render.access.findings import Comparison
-from kagent_render.access.grants import Baseline, Grant, Step
+from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.powers import Account, Accounts, describe_role
 from kagent_render.access.profiles import Profile, ToolPower
 from kagent_render.access.report import (
@@ -22,6 +22,7 @@ from kagent_render.access.report import (
     summarize_ability,
 )
 from kagent_render.access.rules import grant_ability
+from kagent_render.access.steps import Step
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.review import topics

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
+from itertools import islice
 from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
@@ -46,12 +47,14 @@ class Route:
         dead_ends: The Services that nothing provides, or that lead to no workload.
         external_hosts: The hosts outside the cluster at which the route ends.
         accounts_by_workload: Each workload, with the ServiceAccount of its Pods.
+        unproxied: The route up to its first workloads, if it continues because those may be proxies.
     """
 
     objects: list[Document] = field(default_factory=list)
     dead_ends: list[NamespacedName] = field(default_factory=list)
     external_hosts: list[str] = field(default_factory=list)
     accounts_by_workload: list[tuple[Document, NamespacedName]] = field(default_factory=list)
+    unproxied: Route | None = None
 
 
 @value_class
@@ -243,16 +246,24 @@ class _Tracer:
         self._route = Route()
 
     def follow(self, start: Iterable[tuple[Document, _Request]]) -> Route:
-        route = self._route
         hops = list(start)
-        for document, arrived in hops:
+        unproxied = route = self._follow(hops, 0)
+        for workload, (namespace, _) in self._route.accounts_by_workload:
+            count = len(hops)
+            hops += [hop for hop in self._list_upstreams(workload, namespace) if hop not in hops]
+            route = self._follow(hops, count)
+        return route if route == unproxied else replace(route, unproxied=unproxied)
+
+    def _follow(self, hops: list[tuple[Document, _Request]], first: int) -> Route:
+        """Visit `hops` from the index `first`, appending those that they lead to. Return the route so far."""
+        route = self._route
+        for document, arrived in islice(hops, first, None):
             request = replace(arrived, namespace=document.ref.namespace or arrived.namespace)
             self._record(document, request.namespace)
             if pod := pod_template(document):
                 spec = as_mapping(pod.get("spec"))
                 account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
                 route.accounts_by_workload.append((document, (request.namespace, str(account))))
-                hops += [hop for hop in self._list_upstreams(document, request.namespace) if hop not in hops]
                 continue
             ends = len(route.dead_ends) + len(route.external_hosts)
             following = list(_HOPS.get(document.ref.kind, _Tracer.from_addresses)(self, document, request))

@@ -604,6 +604,10 @@ ROUTINE: dict[str, Scenario] = {
     "package version": (unknown(args=["orders@1.0.0"]), unknown(args=["orders@1.1.0"])),
     "logging": (unknown(), unknown(args=["--log-level", "debug"], env=env(RUST_LOG="info"))),
     "comment in a configuration": (configured("write: false"), configured("# Why.\n{write: false}")),
+    "address of a known server": (
+        BEHIND_PROXY | pod() | files(more=binding("more", "edit", "ops/inner")),
+        pod(env=env(BACKEND="http://inner.ops")),
+    ),
     "option of a known server": ({}, pod(args=["--port=80"], env=env(MODE="a"))),
     "harmless role of an unknown server": (
         unknown(),

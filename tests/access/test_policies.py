@@ -37,7 +37,7 @@ SCALER = agent(uses("k8s_scale"), name="scaler")
         ([agent(uses("k8s_get_resources prometheus_query_tool")), LOCAL], "leaks"),
         ([agent(uses("k8s_get_resources prometheus_query_tool", "k8s_get_resources")), LOCAL], ""),
         ([agent(calls("missing"))], "complete delegation leaks"),
-        ([agent(systemMessage=[], labels=PROD)], "complete leaks production"),
+        ([agent(uses("k8s_scale"), systemMessage=[], labels=PROD), LOCAL], "complete production"),
     ],
 )
 def test_policies(repo: Repository, objects: list[Json], broken: str) -> None:
