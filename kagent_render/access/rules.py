@@ -173,6 +173,10 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         for connection in _list_addresses(pod):
             yield from _send(connection._replace(tokens=[_CONVERSATIONS]), environment)
     yield from _list_chart_secrets(profile)
+    yield from _list_state_locations(profile)
+
+
+def _list_state_locations(profile: Profile) -> Iterator[Grant]:
     # A snapshot holds a sandbox's memory, and the controller and the tools URL receive its messages.
     for holder in filter(None, [profile.project.config, *(pod.document for pod in profile.pods)]):
         for at, text in walk_fields(holder.value):
@@ -606,7 +610,7 @@ def _list_allowed_namespaces(document: Document, home: str, environment: Environ
 
 
 def _list_sources(profile: Profile) -> Iterator[Grant]:
-    """Grant the repository, branch or chart repository that deploys any of this, and the cluster that gets it.
+    """Grant the repository, branch or chart repository that deploys any of this, and its destination.
 
     The version of a chart is not part of it.
     """

@@ -1,6 +1,6 @@
 """Small repositories, and edits of them that must fail or pass each clause of the risk rules.
 
-A scenario is the files that replace those of `BASE` in the old version, and those that the edit then replaces.
+A scenario is the files that replace those of `BASE` in the old version, and those that the edit replaces.
 """
 
 from typing import Any
