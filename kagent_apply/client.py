@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import threading
 import time
 import uuid
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
@@ -39,11 +38,25 @@ _TRUNCATED: Final = "truncated"
 _RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
 """The gRPC statuses worth retrying. A server that is shutting down answers new requests with CANCELLED."""
 
+_CHANNEL_OPTIONS: Final = (
+    ("grpc.max_receive_message_length", _MAX_RESPONSE_BYTES),
+    ("grpc.max_reconnect_backoff_ms", 2_000),
+    # A lost node does not close its connections. Pings notice that within 20 seconds, even in a silent turn.
+    ("grpc.keepalive_time_ms", 10_000),
+    ("grpc.keepalive_timeout_ms", 10_000),
+    ("grpc.http2.ping_timeout_ms", 10_000),
+    ("grpc.http2.max_pings_without_data", 0),
+)
+
 _CONNECTION_ERRORS: Final = {
     "Connection refused": ("connection refused", "start `kagent-apply serve`, or check `--server`", True),
     "errors resolving": ("unknown host", "check the host name in `--server`", True),
     "CERTIFICATE_VERIFY_FAILED": ("untrusted certificate", "pass the server's CA to `--tls-ca`", False),
-    "Hostname Verification": ("host name mismatch", "use the certificate's name in `--server`", False),
+    "Hostname Verification": (
+        "host name mismatch",
+        "pass the certificate's name to `--tls-server-name`",
+        False,
+    ),
     "Failed to create security handshaker": ("invalid TLS files", "use PEM certificates and keys", False),
     "WRONG_VERSION_NUMBER": ("the server does not use TLS", "remove the `--tls` options", False),
     "CERTIFICATE_REQUIRED": ("client certificate required", "set `--tls-cert` and `--tls-key`", False),
@@ -67,12 +80,14 @@ class Client:
 
     Args:
         address: The server's `HOST:PORT`, or another gRPC target name.
-        timeout: The timeout of each request, in seconds.
-        tls: Use TLS with the system trust store. Implied by `tls_ca` and `tls_cert`.
+        timeout: The timeout of each request with its retries, in seconds.
+        tls: Use TLS with the system trust store. Implied by the other TLS options.
         tls_ca: A CA bundle for verifying the server.
         tls_cert: A client certificate for mutual TLS.
         tls_key: The private key for `tls_cert`.
-        token_file: A file that contains a bearer token. Requires TLS unless `address` is a loopback address.
+        tls_server_name: The name to verify in the server's certificate, if it is not the host in `address`.
+        token_file: A file that contains a bearer token, and is read for each call. Requires TLS unless
+            `address` is a loopback address.
         share_token_file: A file that contains a share token for another user's conversation.
 
     Raises:
@@ -88,26 +103,27 @@ class Client:
         tls_ca: str | Path | None = None,
         tls_cert: str | Path | None = None,
         tls_key: str | Path | None = None,
+        tls_server_name: str | None = None,
         token_file: str | Path | None = None,
         share_token_file: str | Path | None = None,
     ) -> None:
         self._address = address
         self._timeout = timeout
-        secure = tls or tls_ca is not None or tls_cert is not None
+        secure = tls or tls_ca is not None or tls_cert is not None or bool(tls_server_name)
         local = is_loopback_address(address.removeprefix("dns:///"))
         if (token_file or share_token_file) and not secure and not local:
             raise ConfigError(
                 "cannot send a token to a remote server without TLS", "set `--tls` or `--tls-ca`"
             )
-        self._metadata = [("a2a-version", "1.0")]
-        if token_file is not None:
-            self._metadata.append(("authorization", f"Bearer {_read_token(token_file)}"))
-        if share_token_file is not None:
-            self._metadata.append(("x-share-token", _read_token(share_token_file)))
-        options = [
+        self._token_file, self._share_token_file = token_file, share_token_file
+        self._read_headers()  # Report an unusable file now.
+        self._has_connected = False
+        options: list[tuple[str, int | str]] = [
+            *_CHANNEL_OPTIONS,
             ("grpc.enable_http_proxy", 0 if local else 1),
-            ("grpc.max_receive_message_length", _MAX_RESPONSE_BYTES),
         ]
+        if tls_server_name:
+            options.append(("grpc.ssl_target_name_override", tls_server_name))
         if secure:
             if (tls_cert is None) != (tls_key is None):
                 raise ConfigError("`--tls-cert` and `--tls-key` must be used together")
@@ -162,7 +178,7 @@ class Client:
             agent_template=template,
             request_id=_ensure_request_id(request_id),
         )
-        return self._call_with_retries(request, api.CreateAgentInstanceResponse, on_retry).agent_instance
+        return self._call(request, api.CreateAgentInstanceResponse, on_retry).agent_instance
 
     def get(self, namespace: str, instance_id: str) -> api.AgentInstance:
         """Return one of the caller's instances."""
@@ -249,8 +265,8 @@ class Client:
     ) -> Generator[a2a_pb2.StreamResponse, None, None]:
         """Send a message and yield each A2A event once, starting with the task.
 
-        If the stream breaks, the client reconnects. The timeout limits how long it waits for the server, not
-        how long the agent may work. Closing the generator does not cancel the task.
+        If the stream breaks, the client repeats the message with the same ID. The timeout limits how long it
+        waits for the server, not how long the agent may work. Closing the generator does not cancel the task.
 
         Args:
             namespace: The instance's namespace.
@@ -272,23 +288,12 @@ class Client:
             raise RequestError("the message is not valid UTF-8", "send only text", code="INVALID_ARGUMENT")
         message.message_id, message.task_id = message_id or str(uuid.uuid4()), task_id
         request = a2a_pb2.SendMessageRequest(tenant=f"{namespace}/{instance_id}", message=message)
-        seen, deadline, backoff = 0, None, Backoff(0.1, 2.0)
-        while True:
-            try:
-                # For a repeated message ID, the server replays the task's events from the first.
-                for event in self._stream(request, a2a_pb2.StreamResponse):
-                    deadline = None
-                    if (number := event_number(event)) > seen:
-                        seen = number
-                        backoff.reset()
-                        yield event
-            except RequestError as error:
-                deadline, delay = deadline or Deadline.after(self._timeout), backoff.next_delay()
-                if not seen or not error.retryable or delay >= deadline.remaining():
-                    raise
-                time.sleep(delay)
-            else:
-                return
+        seen = 0
+        # For a repeated message ID, the server replays the task's events from the first.
+        for event in self._exchange(request, a2a_pb2.StreamResponse):
+            if (number := event_number(event)) > seen:
+                seen = number
+                yield event
 
     def get_task(self, namespace: str, instance_id: str, task_id: str) -> a2a_pb2.Task:
         """Return a task with its message and the reply so far."""
@@ -346,7 +351,7 @@ class Client:
             agent_instance_id=instance_id,
             request_id=_ensure_request_id(request_id),
         )
-        return self._call_with_retries(request, checkpoints_pb2.CreateCheckpointResponse, on_retry).checkpoint
+        return self._call(request, checkpoints_pb2.CreateCheckpointResponse, on_retry).checkpoint
 
     def get_checkpoint(self, namespace: str, checkpoint_id: str) -> checkpoints_pb2.Checkpoint:
         """Return one of the caller's checkpoints."""
@@ -384,9 +389,7 @@ class Client:
             checkpoint_id=checkpoint_id,
             request_id=_ensure_request_id(request_id),
         )
-        return self._call_with_retries(
-            request, checkpoints_pb2.ForkAgentInstanceResponse, on_retry
-        ).agent_instance
+        return self._call(request, checkpoints_pb2.ForkAgentInstanceResponse, on_retry).agent_instance
 
     def create_share(
         self, namespace: str, instance_id: str, *, writable: bool = False
@@ -454,80 +457,117 @@ class Client:
             items.extend(getattr(following, field))
         return response
 
-    def _call_with_retries(
-        self,
-        request: Message,
-        response_type: type[ResponseT],
-        on_retry: Callable[[RequestError], None] | None,
-    ) -> ResponseT:
-        """Send an idempotent request, and repeat it after temporary failures until the timeout."""
-        deadline, backoff = Deadline.after(self._timeout), Backoff(0.25, 5.0, jitter=(1, 1))
-        while True:
-            try:
-                timeout = max(0.001, deadline.remaining())
-                return self._call(request, response_type, timeout)
-            except RequestError as error:
-                delay = backoff.next_delay()
-                if not error.retryable or delay >= deadline.remaining():
-                    raise
-                if on_retry:
-                    on_retry(error)
-            time.sleep(delay)
-
     def _call(
         self,
         request: Message,
         response_type: type[ResponseT],
-        timeout: float | None = None,
+        on_retry: Callable[[RequestError], None] | None = None,
         headers: Sequence[tuple[str, str]] = (),
     ) -> ResponseT:
-        (service,) = request.DESCRIPTOR.file.services_by_name.values()
-        name = request.DESCRIPTOR.name.removesuffix("Request")
-        method = self._channel.unary_unary(
-            f"/{service.full_name}/{name}",
-            request_serializer=type(request).SerializeToString,
-            response_deserializer=response_type.FromString,
-        )
-        try:
-            response: ResponseT = method(
-                request, timeout=timeout or self._timeout, metadata=[*self._metadata, *headers]
-            )
-        except grpc.RpcError as error:
-            raise _convert_error(error, self._address) from None
+        (response,) = self._exchange(request, response_type, on_retry, headers)
         return response
 
-    def _stream(self, request: Message, response_type: type[ResponseT]) -> Generator[ResponseT, None, None]:
-        """Call SendStreamingMessage and yield its events. Only the wait for the first event can time out."""
-        method = self._channel.unary_stream(
-            "/lf.a2a.v1.A2AService/SendStreamingMessage",
-            request_serializer=type(request).SerializeToString,
-            response_deserializer=response_type.FromString,
-        )
-        call = method(request, metadata=self._metadata)
-        timer = threading.Timer(self._timeout, call.cancel)
+    def _exchange(
+        self,
+        request: Any,
+        response_type: type[ResponseT],
+        on_retry: Callable[[RequestError], None] | None = None,
+        headers: Sequence[tuple[str, str]] = (),
+    ) -> Iterator[ResponseT]:
+        """Send any request and yield its responses. If that is safe, repeat it after temporary failures."""
+        message_id = request.message.message_id if hasattr(request, "message") else ""
+        has_id = bool(message_id or getattr(request, "request_id", ""))
+        is_read = request.DESCRIPTOR.name.startswith(("Get", "List"))
+        deadline, backoff = Deadline.after(self._timeout), Backoff(0.25, 5.0, jitter=(1, 1))
+        while True:
+            has_responded = False
+            try:
+                for response in self._attempt(request, response_type, deadline, headers):
+                    has_responded = self._has_connected = True
+                    yield response
+            except grpc.RpcError as cause:
+                error = _convert_error(cause, self._address)
+            else:
+                return
+            if has_responded:
+                deadline = Deadline.after(self._timeout)
+                backoff.reset()
+                if error.code in ("DEADLINE_EXCEEDED", "UNAUTHENTICATED"):
+                    continue  # A healthy turn can outlast both the timeout and a token.
+            # A read from a server that has never answered fails at once, since the address may be wrong.
+            is_cut_off = self._has_connected and isinstance(error, ServerUnreachableError)
+            delay = backoff.next_delay()
+            if (
+                not (error.retryable and (has_id or (is_read and is_cut_off)))
+                or delay >= deadline.remaining()
+            ):
+                if message_id and (error.retryable or error.code == "DEADLINE_EXCEEDED"):
+                    error.hint = (
+                        f"the message may be running; retry with `--message-id {printable(message_id)}`"
+                    )
+                raise error
+            if on_retry:
+                on_retry(error)
+            time.sleep(delay)
+
+    def _attempt(
+        self,
+        request: Message,
+        response_type: type[ResponseT],
+        deadline: Deadline,
+        headers: Sequence[tuple[str, str]],
+    ) -> Iterator[ResponseT]:
+        """Make one gRPC call and yield its responses. Raises `grpc.RpcError`."""
+        (service,) = request.DESCRIPTOR.file.services_by_name.values()
+        name = request.DESCRIPTOR.name.removesuffix("Request")
+        codec = type(request).SerializeToString, response_type.FromString
+        arguments = request, max(0.001, deadline.remaining()), (*self._read_headers(), *headers)
+        if name != "SendMessage":
+            yield self._channel.unary_unary(f"/{service.full_name}/{name}", *codec)(*arguments)
+            return
+        call = self._channel.unary_stream(f"/{service.full_name}/SendStreamingMessage", *codec)(*arguments)
         try:
-            timer.start()
-            for event in call:
-                timer.cancel()
-                yield event
-        except grpc.RpcError as error:
-            raise (_timeout_error() if call.cancelled() else _convert_error(error, self._address)) from None
+            yield from call
         finally:
-            timer.cancel()
             call.cancel()
+
+    def _read_headers(self) -> list[tuple[str, str]]:
+        """Return the headers of a call. Tokens are read each time, because projected ones rotate."""
+        headers = [("a2a-version", "1.0")]
+        if self._token_file is not None:
+            headers.append(("authorization", f"Bearer {_read_token(self._token_file)}"))
+        if self._share_token_file is not None:
+            headers.append(("x-share-token", _read_token(self._share_token_file)))
+        return headers
 
 
 class Chat:
     """The conversation with one instance, as text. Get one from `Client.start`.
 
     Attributes:
-        pending: The tool calls that wait for approval, once a stream has ended.
+        pending: The tool calls that waited for approval when the chat was opened, or its last stream ended.
     """
 
     def __init__(self, client: Client, namespace: str, instance_id: str) -> None:
         self.client, self.namespace, self.instance_id = client, namespace, instance_id
         self.pending: Sequence[ToolCall] = ()
         self._waiting: a2a_pb2.Task | None = None
+        self._load_latest_task()
+
+    def _load_latest_task(self) -> None:
+        """Find out what is waiting, because another process may have asked or answered a question."""
+        try:
+            for task in self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks:
+                self._track(task)
+        except RequestError as error:
+            if error.code != "PERMISSION_DENIED":  # A caller may be allowed to send, but not to read.
+                raise
+
+    def _track(self, task: a2a_pb2.Task) -> None:
+        from kagent_runtime import approvals, protocol
+
+        self.pending = approvals.pending_calls(task.status)
+        self._waiting = task if task.status.state in protocol.WAITING_STATES else None
 
     def stream(self, content: str | Sequence[Decision]) -> Iterator[str]:
         """Send a message, or a decision for each pending call, and yield the reply's text as it arrives.
@@ -537,14 +577,22 @@ class Chat:
         """
         from a2a.types import a2a_pb2
 
-        from kagent_runtime import approvals, protocol
+        from kagent_runtime import protocol
 
+        self._load_latest_task()
+        if self._waiting is None and not isinstance(content, str):
+            hint = "the calls were already approved or denied, or their task has ended"
+            raise RequestError(
+                "no tool call is waiting for approval",
+                hint,
+                code="FAILED_PRECONDITION",
+                reason="TASK_FINISHED",
+            )
         task = self._waiting or a2a_pb2.Task()
         shown = protocol.reply_text(task)
         for event in self.client.stream(self.namespace, self.instance_id, content, task_id=task.id):
             protocol.apply_event(task, event)
-            self.pending = approvals.pending_calls(task.status)
-            self._waiting = task if task.status.state in protocol.WAITING_STATES else None
+            self._track(task)
             if (reply := protocol.reply_text(task)) != shown:
                 yield reply.removeprefix(shown)
                 shown = reply
@@ -576,7 +624,8 @@ def _convert_error(error: Any, address: str) -> RequestError:
     if info is None and code == "UNAVAILABLE":
         return _connection_error(text, address)
     if info is None and code == "DEADLINE_EXCEEDED":
-        return _timeout_error()
+        message = "the request timed out, but the operation may still be running"
+        return RequestError(message, "retry, or increase `--timeout`", code=code)
     if info is None and code == "RESOURCE_EXHAUSTED" and "larger than max" in text:
         hint = "send less text, or increase the server's `--max-request-bytes`"
         return RequestError(
@@ -587,11 +636,6 @@ def _convert_error(error: Any, address: str) -> RequestError:
     return RequestError(
         message, printable(hint) or None, code=code, reason=reason, retryable=code in _RETRYABLE_CODES
     )
-
-
-def _timeout_error() -> RequestError:
-    message = "the request timed out, but the operation may still be running"
-    return RequestError(message, "retry, or increase `--timeout`", code="DEADLINE_EXCEEDED")
 
 
 def _connection_error(details: str, address: str) -> ServerUnreachableError:

@@ -38,7 +38,8 @@ class ToolCall:
         id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
             answer must not approve a newer call.
         server: The name of the tool's MCP server.
-        session: The MCP session that was open when the model made the call. The call runs only in it.
+        session: The MCP session that was open when the model made the call. If other calls used it, this
+            call runs only in it.
     """
 
     call_id: str

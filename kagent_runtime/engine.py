@@ -173,6 +173,11 @@ def lost_session_marker(directory: Path, server: str) -> Path:
     return directory / "sessions" / f"lost-{hashlib.sha256(server.encode()).hexdigest()}"
 
 
+def used_session_file(directory: Path, identity: str) -> Path:
+    """Return the file that exists if a call used an MCP session. Unless empty, it says how to resume it."""
+    return directory / "sessions" / f"used-{hashlib.sha256(identity.encode()).hexdigest()}"
+
+
 def redact(text: str) -> str:
     """Replace the values of secret environment variables, such as OPENAI_API_KEY, with `[redacted]`.
 

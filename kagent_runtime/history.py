@@ -27,7 +27,7 @@ from pydantic_ai.messages import (
 )
 
 from kagent_runtime.engine import TurnError, write_durably
-from kagent_runtime.replay import PastTurn
+from kagent_runtime.replay import CONTINUED, PastTurn
 from kagent_runtime.tools import legal_name, shorten
 
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
@@ -119,6 +119,9 @@ class History(BaseModel):
 
     def add_past_turn(self, past: PastTurn) -> None:
         """Append a turn that the actor lost."""
+        if past.prompt == CONTINUED:  # `add_prompt` would claim that the waiting calls never ran.
+            for waiting in self.open_calls():
+                self.add_result(waiting, "This call was paused. Its outcome follows.", "success")
         self.add_prompt(past.prompt)
         parts = [ToolCallPart(legal_name(call.name), call.arguments, call.id) for call in past.calls]
         self.add_response(ModelResponse(parts))

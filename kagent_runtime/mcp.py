@@ -24,10 +24,20 @@ from anyio.abc import ObjectReceiveStream
 from mcp import Client, MCPError, types
 from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
+from mcp.types.version import MODERN_PROTOCOL_VERSIONS
+from pydantic import BaseModel, ValidationError
 
 from kagent_runtime import usage
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
-from kagent_runtime.engine import Progress, Turn, lost_session_marker, redact, root_cause, write_durably
+from kagent_runtime.engine import (
+    Progress,
+    Turn,
+    lost_session_marker,
+    redact,
+    root_cause,
+    used_session_file,
+    write_durably,
+)
 from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
@@ -64,7 +74,7 @@ class _ExpiredError(_UnavailableError):
 
 
 class Servers:
-    """The MCP servers of one sandbox. Each server has one session, kept until the sandbox is suspended."""
+    """The MCP servers of one sandbox. Each server has one session, which outlives the process if it can."""
 
     def __init__(self) -> None:
         self._servers: dict[str, _Server] = {}
@@ -107,6 +117,15 @@ class _KnownSession:
     since_request: int = 0
 
 
+class _SavedSession(BaseModel):
+    """What another process needs to continue a Streamable HTTP session."""
+
+    conversation: str
+    identity: str
+    session_id: str
+    handshake: types.InitializeResult
+
+
 class _Server:
     """An MCP server with its current session. A call that may have reached the server is never retried.
 
@@ -139,7 +158,7 @@ class _Server:
         try:
             if self._params.url.startswith(_DEDICATED_PREFIX):
                 return [await _DedicatedAgent(self._params, progress.turn).tool()]
-            await self._refresh()
+            await self._refresh(progress.turn)
         except _UnavailableError as error:
             problems.append(f"{error.message}; its tools are unavailable for this turn")
             is_available = False
@@ -167,7 +186,7 @@ class _Server:
                         + ("" if binding.pin else near)
                     )
                 tool = definitions.get(name, {"inputSchema": {"type": "object"}})
-                call = partial(self._call, name, progress, known, is_approved=binding.require_approval)
+                call = partial(self._call, name, progress, known)
                 tools[name] = AgentTool(
                     "tool",
                     name,
@@ -190,37 +209,41 @@ class _Server:
     def _identity(self) -> str:
         return self._session.identity if self._session else ""
 
-    async def _refresh(self) -> None:
-        """List the server's tools. If an open session fails to answer, try a new one."""
-        if self._session is not None and self._session.is_open:
+    async def _refresh(self, turn: Turn) -> None:
+        """List the server's tools. If the open or saved session fails to answer, try a new one."""
+        saved = self._read_saved_session(turn)
+        if saved or (self._session is not None and self._session.is_open):
+            session = await self._connect(saved)
             with contextlib.suppress(_UnavailableError):
-                self._offered = await self._session.list_tools()
+                self._offered = await session.list_tools()
                 return
-            self._session.close()
+            session.close()
         self._offered = await (await self._connect()).list_tools()
 
-    async def _connect(self) -> _Session:
+    def _read_saved_session(self, turn: Turn) -> _SavedSession | None:
+        try:
+            path = used_session_file(turn.directory, self._last_used.read_text())
+            saved = _SavedSession.model_validate_json(path.read_bytes())
+        except (FileNotFoundError, ValidationError):
+            return None
+        return saved if saved.conversation == turn.conversation else None  # A fork has the original's files.
+
+    async def _connect(self, saved: _SavedSession | None = None) -> _Session:
         async with self._connecting:
             if self._session is None or not self._session.is_open:
                 headers = {name: self._expand(value) for name, value in self._params.headers.items()}
-                session = _Session(self.name, self._params, headers, sse=self._sse)
+                session = _Session(self.name, self._params, headers, sse=self._sse, saved=saved)
                 await session.open()
                 self._session = session
             return self._session
 
     async def _call(
-        self,
-        name: str,
-        progress: Progress,
-        known: _KnownSession,
-        arguments: dict[str, Any],
-        *,
-        is_approved: bool,
+        self, name: str, progress: Progress, known: _KnownSession, arguments: dict[str, Any]
     ) -> str:
-        """Call a tool, unless the call was requested or approved in an MCP session that has been lost."""
+        """Call a tool, unless it was requested in a lost MCP session and may rely on earlier calls."""
         for _ in range(2):
             session = await self._connect()
-            if session.identity != known.identity and (is_approved or self._last_used.exists()):
+            if session.identity != known.identity and self._last_used.exists():
                 known.since_request = progress.requests + 1
             known.identity = session.identity
             if progress.requests < known.since_request:
@@ -231,6 +254,7 @@ class _Server:
                 continue
             finally:
                 if session.identity and not session.has_expired:
+                    session.save(progress.turn)
                     write_durably(self._last_used, session.identity.encode())
         raise ToolError(f"The call did not run. The server {_STATE_LOST}. Restore it, then call again.")
 
@@ -256,9 +280,16 @@ class _Session:
 
     _client: Client
     _owner: asyncio.Task[None]
+    _handshake: types.InitializeResult | None
 
     def __init__(
-        self, name: str, params: ServerParams, headers: Mapping[str, str], *, sse: bool = False
+        self,
+        name: str,
+        params: ServerParams,
+        headers: Mapping[str, str],
+        *,
+        sse: bool = False,
+        saved: _SavedSession | None = None,
     ) -> None:
         self._name = name
         self._params, self._headers, self._sse = params, dict(headers), sse
@@ -267,7 +298,10 @@ class _Session:
         self._closing = asyncio.Event()
         self._terminate = params.terminate_on_close
         self._status = 0
-        self.identity = ""
+        self._saved = saved
+        self.identity = self._session_id = ""
+        if saved:
+            self.identity, self._headers["mcp-session-id"] = saved.identity, saved.session_id
         self.has_expired = False
         self.invalid: list[str] = []
 
@@ -290,6 +324,19 @@ class _Session:
     def close(self, *, terminate: bool = True) -> None:
         self._terminate &= terminate
         self._closing.set()
+
+    def save(self, turn: Turn) -> None:
+        """Record that a call used this session. An SSE session ends with its connection, and has no ID."""
+        path, text = used_session_file(turn.directory, self.identity), ""
+        if self._session_id and self._handshake:
+            text = _SavedSession(
+                conversation=turn.conversation,
+                identity=self.identity,
+                session_id=self._session_id,
+                handshake=self._handshake,
+            ).model_dump_json(by_alias=True)
+        if not path.exists():
+            write_durably(path, text.encode())
 
     async def wait_closed(self) -> None:
         await asyncio.wait([self._owner], timeout=self._connect_seconds)
@@ -343,13 +390,18 @@ class _Session:
         """Hold the client open until `close`. The SDK raises connection errors when its task group exits."""
         try:
             async with contextlib.AsyncExitStack() as stack:
+                mode = "legacy" if self._sse else "auto"
                 client = Client(
                     _read_leniently(await self._transport(stack)),
                     read_timeout_seconds=self._connect_seconds,
-                    mode="legacy" if self._sse else "auto",
+                    # With a fixed version, the SDK skips the handshake, which would start a new session.
+                    mode=MODERN_PROTOCOL_VERSIONS[-1] if self._saved else mode,
                 )
                 async with asyncio.timeout(self._connect_seconds):
                     self._client = await stack.enter_async_context(client)
+                if self._saved:
+                    client.session.adopt(self._saved.handshake)
+                self._handshake = client.session.initialize_result
                 if self._sse:
                     self.identity = uuid4().hex
                 connected.set_result(None)
@@ -388,6 +440,7 @@ class _Session:
         _STATUSES.get([]).append(response.status_code)
         if "mcp-session-id" in response.headers and response.is_success:
             self.identity = self.identity or uuid4().hex
+            self._session_id = response.headers["mcp-session-id"]
         elif self.identity and response.status_code in (400, 404):  # The TypeScript SDK's examples send 400.
             self.has_expired = True
             self._closing.set()

@@ -88,6 +88,13 @@ class Failure:
     hint: str = ""
 
 
+OUTCOME_UNKNOWN: Final = Failure(
+    "OUTCOME_UNKNOWN",
+    "outcome unknown: the database was restored from a backup in which this task was unfinished, so its tool"
+    " calls may have run",
+    "check which calls took effect before you ask for them again",
+)
+
 _Record = TypeVar("_Record", Activity, Failure)
 
 
@@ -207,6 +214,12 @@ def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
 def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
     """Return the reason, message and hint in a failed task's status, or None if it has none."""
     return _read_record(status, _FAILURE_KEY, Failure)
+
+
+def is_outcome_unknown(status: a2a_pb2.TaskStatus) -> bool:
+    """Return whether a task was closed because it may have continued after the database's backup."""
+    failure = read_failure(status)
+    return failure is not None and failure.reason == OUTCOME_UNKNOWN.reason
 
 
 def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) -> _Record | None:

@@ -15,7 +15,7 @@ from a2a.types.a2a_pb2 import StreamResponse
 
 from kagent_runtime import approvals, protocol
 
-_CONTINUED: Final = "(The user has decided on the tool calls.)"
+CONTINUED: Final = "(The user has decided on the tool calls.)"
 INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
 _NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
 NO_REPLY: Final = "(This turn ended without a reply.)"
@@ -23,7 +23,10 @@ NO_REPLY: Final = "(This turn ended without a reply.)"
 
 @dataclass(eq=False, slots=True)
 class PastCall:
-    """A call to a tool, skill or sub-agent. If `is_waiting`, it continues when the user has decided."""
+    """A call to a tool, skill or sub-agent. If `is_waiting`, it continues when the user has decided.
+
+    `server` names the tool's MCP server, once the call has started.
+    """
 
     name: str
     arguments: dict[str, Any]
@@ -86,11 +89,14 @@ class _Replay:
         status = event.status_update.status
         self.turns[0].reply += "".join(part.text for part in event.artifact_update.artifact.parts)
         for request in approvals.pending_calls(status):
-            call = PastCall(request.name, request.arguments, request.server, _NOT_APPROVED)
+            call = PastCall(request.name, request.arguments, result=_NOT_APPROVED)
             self._current_turn(request.agent).calls.append(call)
             self.asked.append((request, call))
         if self.asked and event.HasField("task"):
             self._decide(event)
+        if protocol.is_outcome_unknown(status):
+            for _, call in self.asked:
+                call.result = INTERRUPTED
         activity = protocol.read_activity(status)
         if activity is None or activity.kind == "notice":
             return
@@ -108,7 +114,7 @@ class _Replay:
         unfinished = self.unfinished_calls()
         self.turns[1:] = self._delegated.values()
         for turn in self.turns:
-            turn.prompt, turn.reply = _CONTINUED, ""
+            turn.prompt, turn.reply = CONTINUED, ""
             turn.calls = [call for call in turn.calls if call in unfinished]
 
     def _current_turn(self, agent: str) -> PastTurn:
@@ -131,6 +137,7 @@ class _Replay:
         for paused in self._paused:
             if paused in turn.calls and (paused.name, paused.arguments) == (call.name, call.arguments):
                 self._paused.remove(paused)
+                paused.server = call.server
                 return paused
         turn.calls.append(call)
         if activity.kind == "shared" and activity.detail.strip():

@@ -26,6 +26,7 @@ from kagent_runtime.engine import (
     lost_session_marker,
     redact,
     root_cause,
+    used_session_file,
     write_durably,
 )
 from kagent_runtime.protocol import Activity, Failure
@@ -324,6 +325,11 @@ class Actor:
                 self.engine.restore(turn, self.directory)
                 for server in {call.server for call in turn.calls if call.server}:
                     write_durably(lost_session_marker(self.directory, server), b"")
+            for call in approvals.pending_calls(events[-1].status_update.status):
+                # Events do not say which session the lost calls used, so assume that it was this call's.
+                used = used_session_file(self.directory, call.session)
+                if lost_session_marker(self.directory, call.server).exists() and not used.exists():
+                    write_durably(used, b"")
             write_durably(self._path(task_id), b"".join(map(_encode, events)))
             write_durably(self.directory / _LAST_TASK, task_id.encode())
             self._restored_conversation = events[0].task.context_id

@@ -16,7 +16,7 @@ import yaml
 
 from kagent_runtime.approvals import Decision, ToolCall
 from kagent_runtime.config import AgentConfig, SkillConfig
-from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact
+from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact, used_session_file
 from kagent_runtime.protocol import Activity
 from kagent_runtime.skills import read_skill
 from kagent_runtime.tracing import span
@@ -98,7 +98,7 @@ class AgentTool:
         activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent, self.server)
         progress.turn.report(activity)
         try:
-            if approval and (approval.call.server, approval.call.session) != (self.server, self.session()):
+            if approval and self._has_lost_state(approval.call, progress.turn.directory):
                 raise ToolError(
                     "The call did not run, because the server's session ended while it waited for approval."
                     " Any state from earlier calls, such as a selection, is gone. Restore it and call again."
@@ -111,6 +111,11 @@ class AgentTool:
             raise ToolError(message) from None
         progress.turn.report(replace(activity, phase="completed", detail=result))
         return result
+
+    def _has_lost_state(self, call: ToolCall, directory: Path) -> bool:
+        """Return whether a call may rely on what earlier calls did in a session that is gone."""
+        was_used = used_session_file(directory, call.session).exists()
+        return call.server != self.server or (was_used and call.session != self.session())
 
     def _describe_call(self, arguments: Mapping[str, Any]) -> tuple[str, str]:
         if self.kind == "tool":

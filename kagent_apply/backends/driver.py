@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
-from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
+from kagent_apply.model.instance import Member, PreparedMember, PreparedRevision, Snapshot
 
 
 class ActorState(StrEnum):
@@ -47,6 +47,27 @@ class Actor:
     actor_template: str
     state: ActorState
     upload_pending: bool = False
+
+
+class Match(Enum):
+    """How an actor compares with the store's record of it."""
+
+    CURRENT = auto()
+    OUTDATED = auto()
+    """The actor is ours but has another ActorTemplate, as when a restored backup predates an update."""
+    FOREIGN = auto()
+    """The actor only has the same name. It must never be used, changed or deleted."""
+
+
+def compare_actor(member: Member, actor: Actor) -> Match:
+    """Compare the identity and ActorTemplate of the actor that has a member's name with the stored ones."""
+    if member.uid and actor.uid != member.uid:
+        return Match.FOREIGN
+    templates = (member.actor_template, member.previous_template)
+    if actor.template_namespace == actor.name.atespace and actor.actor_template in templates:
+        return Match.CURRENT
+    # Until a UID is stored, only the template shows that we created the actor.
+    return Match.OUTDATED if member.uid else Match.FOREIGN
 
 
 class ActorDriver(Protocol):
@@ -187,15 +208,6 @@ class ActorUpdater(Protocol):
 
     def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         """Switch a suspended or crashed actor to the ActorTemplate in `member`, keeping the actor's data."""
-        ...
-
-
-@runtime_checkable
-class ActorOwner(Protocol):
-    """A driver whose actors only one server can reach, even if several servers share a database."""
-
-    def owns(self, uid: str) -> bool:
-        """Return whether this driver created the actor with that UID."""
         ...
 
 

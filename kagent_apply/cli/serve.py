@@ -124,7 +124,7 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
             open_replacements(mcp) as servers,
             serve(settings, on_start=signals.mark_serving, mcp_servers=servers) as server,
         ):
-            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/ID", server.http_url)
+            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME", server.http_url)
             _LOGGER.info("ready on %s", server.address)
             while (number := signals.next()) == signal.SIGHUP:
                 if had_terminal and not sys.stderr.isatty():
@@ -209,6 +209,6 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
 
 
 def _describe_store(settings: Settings, directory: Path) -> str:
-    if settings.store.startswith("postgresql:"):
+    if settings.store.startswith("postgres"):
         return "PostgreSQL"
     return settings.store or f"{directory}/store.sqlite"

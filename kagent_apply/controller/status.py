@@ -1,13 +1,14 @@
 """Write the status of PreparedRevisions, and the capabilities of Harnesses.
 
-There is no leader election. A replica writes a problem to the status only once, when the problem first
-appears. Any replica that can serve a revision marks the revision as ready. Replicas that disagree therefore
-cannot overwrite each other in a loop.
+There is no leader election, so each replica corrects a status that differs from its own view. It repeats a
+problem with growing delays, so that replicas that disagree do not overwrite each other in a tight loop.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any, Final
@@ -25,6 +26,7 @@ from kagent_apply.controller.client import (
 )
 from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
 from kagent_render.common.diagnostics.reasons import Condition
+from kagent_render.common.net import Backoff
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog
 
@@ -64,13 +66,22 @@ def build_conditions(failure: Failure | None) -> list[dict[str, str]]:
     return list(found.values())
 
 
+@dataclass(slots=True)
+class _Report:
+    """What this replica last said about a revision, and the `time.monotonic()` at which it may repeat it."""
+
+    verdict: object
+    repeat_at: float = 0.0
+    backoff: Backoff = field(default_factory=lambda: Backoff(10.0, 300.0))
+
+
 class StatusWriter:
     """Patches the statuses that are out of date. Its methods raise KubernetesError."""
 
     def __init__(self, api: Kubernetes, on_event: EventHandler) -> None:
         self._api = api
         self._on_event = on_event
-        self._reported: dict[str, object] = {}
+        self._reported: dict[str, _Report] = {}
 
     def write_revision(self, applied: AppliedRevision, failure: Failure | None, serving: str) -> None:
         """Write a PreparedRevision's status. `serving` is the digest that new instances use, or empty."""
@@ -91,9 +102,16 @@ class StatusWriter:
             "conditions": conditions,
         }
         verdict = generation, failure, serving
-        is_repeated = failure is not None and self._reported.get(uid) == verdict
-        if status == present or is_repeated or self._patch(REVISIONS, value, status):
-            self._reported[uid] = verdict
+        report = self._reported.get(uid)
+        if failure is None or report is None or report.verdict != verdict:
+            if status == present or self._patch(REVISIONS, value, status):
+                self._reported[uid] = _Report(verdict)
+        elif (
+            status != present
+            and time.monotonic() >= report.repeat_at
+            and self._patch(REVISIONS, value, status)
+        ):
+            report.repeat_at = time.monotonic() + report.backoff.next_delay()
 
     def write_harnesses(self, revisions: Iterable[AppliedRevision]) -> None:
         """Copy the capabilities of a built-in runtime to the status of each Harness that uses that runtime.

@@ -1,9 +1,10 @@
-"""Connect to an instance's actors, resuming them and uploading their skills if needed."""
+"""Connect to an instance's actors, resuming or replacing them and uploading their skills if needed."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import secrets
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -24,10 +25,12 @@ from kagent_apply.backends.driver import (
     ActorState,
     ActorWaker,
     DriverLookup,
+    Match,
     Route,
+    compare_actor,
 )
-from kagent_apply.background import FailureLog
 from kagent_apply.instances.lease import system_clock
+from kagent_apply.instances.steps import instance_name
 from kagent_apply.instances.workers import start_together
 from kagent_apply.model.errors import (
     ActorGoneError,
@@ -40,7 +43,7 @@ from kagent_apply.model.errors import (
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
-    InstanceName,
+    Member,
     PreparedMember,
     PreparedRevision,
     admits_messages,
@@ -51,8 +54,6 @@ from kagent_runtime.protocol import ACTOR_HEADER, ActorClient
 T = TypeVar("T")
 
 _LOGGER: Final = logging.getLogger(__name__)
-
-_DELETE_FAILURES: Final = FailureLog("cannot delete an Actor that is no longer used")
 
 _THREADS: Final = 32
 _READ_SECONDS: Final = 60.0
@@ -66,8 +67,8 @@ _ChannelKey = tuple[Route, FileStamp | None]
 class ActorConnection:
     """A client for a running actor.
 
-    `reverted` is true if the actor crashed and was restored from a snapshot. It has then forgotten the
-    conversation turns that came after the snapshot.
+    `reverted` is true if the actor was replaced, or restored from a snapshot after a crash. It has then
+    forgotten turns of the conversation.
     """
 
     client: ActorClient
@@ -142,53 +143,58 @@ class Actors:
         # One failure may be just a slow start, or mean that `instance` was read before a replacement.
         with suppress(StartFailedError, ActorGoneError):
             return self._wake(instance, path)
-        instance = self._store.instance(InstanceName(instance.agent.namespace, instance.id)) or instance
+        instance = self._store.instance(instance_name(instance)) or instance
+        members = self._revision(instance.agent, instance.revision).members
+        prepared = next(member for member in members if member.path == path)
         try:
             return self._wake(instance, path)
-        except StartFailedError:
-            members = self._revision(instance.agent, instance.revision).members
-            prepared = next(member for member in members if member.path == path)
-            if not (
-                read_container(prepared.manifest).runs_kagent_runtime and admits_messages(instance.status)
-            ):
+        except (StartFailedError, ActorGoneError) as error:
+            # A memory snapshot that was taken after the runtime had exited never starts. Keep it only if the
+            # runtime cannot catch up, because it then has the only copy of what the agent remembers.
+            can_catch_up = read_container(prepared.manifest).runs_kagent_runtime
+            if isinstance(error, StartFailedError) and not can_catch_up:
                 raise
+            _LOGGER.warning("replacing an Actor", extra={"instance": instance.id, "problem": error.message})
         return self._wake(self._replace_actor(instance, prepared), path)
 
     def _replace_actor(self, instance: Instance, prepared: PreparedMember) -> Instance:
-        """Give a member whose snapshot does not start a new actor, which then catches up from the store.
+        """Give a member a new actor, which then catches up from the store.
 
-        For example, a memory snapshot that was taken after the runtime had exited can never be restored.
+        The store names every actor of ours at every step, so a crash leaves none behind.
         """
-        driver = self._drivers(self._revision(instance.agent, instance.revision).target)
-        old = _find_actor(driver, instance, prepared.path)
-        # The stored actor must exist at every moment, so its replacement takes the other of two names.
-        name = old.name.name.removesuffix("-r") if old.name.name.endswith("-r") else f"{old.name.name}-r"
-        new_name = ActorName(old.name.atespace, name)
-        if leftover := driver.actor(new_name, _READ_SECONDS):
-            driver.delete(leftover, self._timeout)
-        new = driver.create(new_name, prepared, self._timeout)
-        members = tuple(
-            replace(member, actor=name, uid=new.uid) if member.path == prepared.path else member
-            for member in instance.members
+        revision = self._revision(instance.agent, instance.revision)
+        driver, member = self._drivers(revision.target), instance.member(prepared.path)
+        if not driver.prepare(revision, self._timeout):  # A reinstalled Substrate has no templates either.
+            raise DriverUnavailableError("the agent's ActorTemplate is not ready", "send the message again")
+        if old := _find_own_actor(driver, instance, member):
+            driver.delete(old, self._timeout)
+        # Someone else's actor may have the old name. After a restore, any predictable name may be taken too.
+        name = ActorName(
+            instance.agent.namespace, f"{member.actor.partition('-r')[0]}-r{secrets.token_hex(4)}"
         )
-        stored = self._store.replace(instance, replace(instance, members=members), None)
-        with _DELETE_FAILURES:
-            driver.delete(old if stored else new, self._timeout)
-        if stored is None:
-            raise DriverUnavailableError("the instance changed while its agent was restarting", "retry")
-        _LOGGER.warning("replaced an Actor whose snapshot does not start", extra={"instance": instance.id})
-        self._reverted.add(new_name)
-        return stored
+        member = replace(member, actor=name.name, uid="")
+        instance = self._store_member(instance, member)
+        new = driver.create(name, prepared, self._timeout)
+        self._reverted.add(name)
+        return self._store_member(instance, replace(member, uid=new.uid))
+
+    def _store_member(self, instance: Instance, new: Member) -> Instance:
+        members = tuple(new if member.path == new.path else member for member in instance.members)
+        changed = replace(instance, members=members)
+        # During an operation, this write would release the operation's lease.
+        if admits_messages(instance.status) and (stored := self._store.replace(instance, changed, None)):
+            return stored
+        raise DriverUnavailableError("the instance changed while its agent was restarting", "retry")
 
     def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
         revision = self._revision(instance.agent, instance.revision)
         driver = self._drivers(revision.target)
-        actor = _find_actor(driver, instance, path)
         if not isinstance(driver, ActorWaker):
             raise DriverRejectedError(
                 f"the target `{revision.target}` has no conversations: its Substrate cannot route gRPC",
                 "use a newer Substrate and render target, or the local backend",
             )
+        actor = _require_actor(driver, instance, instance.member(path))
         members = {member.path: member for member in revision.members}
         actors: dict[str, Actor] = {}
         if self._whole_instances and not path and actor.state is not ActorState.RUNNING:
@@ -213,7 +219,9 @@ class Actors:
 
     def _suspend(self, instance: Instance, path: str) -> None:
         driver = self._drivers(self._revision(instance.agent, instance.revision).target)
-        driver.suspend(_find_actor(driver, instance, path), self._timeout)
+        instance = self._store.instance(instance_name(instance)) or instance  # It may have a new actor.
+        if actor := _find_own_actor(driver, instance, instance.member(path)):
+            driver.suspend(actor, self._timeout)
 
     @asynccontextmanager
     async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
@@ -259,18 +267,26 @@ class Actors:
 def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor]:
     """Return the actors of an instance's Dedicated sub-agents, keyed by path, with children before parents.
 
-    Missing actors are left out. The next call to such a sub-agent fails.
+    Missing actors are left out. The next call to such a sub-agent replaces its actor.
     """
     actors = {}
     for member in reversed(instance.members[1:]):
         with suppress(ActorGoneError):
-            actors[member.path] = _find_actor(driver, instance, member.path)
+            actors[member.path] = _require_actor(driver, instance, member)
     return actors
 
 
-def _find_actor(driver: ActorDriver, instance: Instance, path: str) -> Actor:
-    member = next(member for member in instance.members if member.path == path)
+def _find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> Actor | None:
     actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
-    if actor is None or actor.uid != member.uid or actor.state is ActorState.DELETING:
-        raise ActorGoneError("the agent's sandbox was deleted or replaced", _RECREATE_HINT)
+    if actor is None or actor.state is ActorState.DELETING or compare_actor(member, actor) is Match.FOREIGN:
+        return None
+    return actor
+
+
+def _require_actor(driver: ActorDriver, instance: Instance, member: Member) -> Actor:
+    """Return the actor that may get a member's messages. Raise ActorGoneError if it must be replaced."""
+    actor = _find_own_actor(driver, instance, member)
+    # A member has no UID if an earlier replacement was interrupted.
+    if actor is None or not member.uid or compare_actor(member, actor) is not Match.CURRENT:
+        raise ActorGoneError("the agent's sandbox is gone or has another revision", "send the message again")
     return actor

@@ -5,16 +5,17 @@ from __future__ import annotations
 import asyncio
 from contextlib import aclosing
 
-from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
+from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, StreamResponse, Task
 from grpc import StatusCode
 from grpc.aio import AioRpcError
 
+from kagent_apply.model.instance import Instance
 from kagent_apply.store.tasks import StoredTask, TaskStore
-from kagent_runtime.protocol import NUMBER_KEY, ActorClient
+from kagent_runtime.protocol import NUMBER_KEY, ActorClient, is_outcome_unknown
 
 
 async def restore_turns(
-    client: ActorClient, tasks: TaskStore, instance_id: str, newest: StoredTask | None
+    client: ActorClient, tasks: TaskStore, instance: Instance, newest: StoredTask | None
 ) -> None:
     """Upload the finished tasks up to `newest` that an actor lacks.
 
@@ -29,15 +30,22 @@ async def restore_turns(
     while task is not None:
         result = Task.FromString(task.result or b"")
         expected = result.metadata.fields[NUMBER_KEY].number_value
-        if result.status.state != TASK_STATE_COMPLETED:
+        if result.status.state != TASK_STATE_COMPLETED and not is_outcome_unknown(result.status):
             expected -= 1  # The server can cancel or fail a task without telling the actor.
         if await client.count_events(task.id) >= expected:
             break  # The actor caught up before it ran this task, so it has the earlier ones too.
         if expected > 1:  # Otherwise the actor never responded.
-            missing.append(task.key)
-        task = await asyncio.to_thread(tasks.find_previous, instance_id, task)
-    for key in reversed(missing):
-        await client.restore(await asyncio.to_thread(tasks.events, key))
+            missing.append(task)
+        task = await asyncio.to_thread(tasks.find_previous, instance.id, task)
+    for task in reversed(missing):
+        events = await asyncio.to_thread(tasks.events, task.key)
+        if instance.member(task.path).source:
+            # The actor reports the loss of its own conversation's turns. A fork's snapshot should have had
+            # the inherited ones, so they count too.
+            first = StreamResponse.FromString(events[0])
+            first.task.context_id = instance.id
+            events[0] = first.SerializeToString()
+        await client.restore(events)
 
 
 async def mark_lost_turns(

@@ -27,10 +27,25 @@ from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.conversations.transcript import describe_turn
 from kagent_apply.model.errors import Reason
-from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, share_digest
+from kagent_apply.model.instance import (
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    PreparedRevision,
+    share_digest,
+)
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import Conflict, Event, MemberTask, NewTask, Status, StoredTask, TaskStore
+from kagent_apply.store.tasks import (
+    CallerTasks,
+    Conflict,
+    Event,
+    MemberTask,
+    NewTask,
+    Status,
+    StoredTask,
+    TaskStore,
+)
 from kagent_runtime.approvals import InvalidAnswerError, pending_calls, read_decisions
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
@@ -43,7 +58,7 @@ from kagent_runtime.protocol import (
     set_event_number,
 )
 
-__all__ = ["LOST_KEY", "Conversations", "MemberTask"]
+__all__ = ["LOST_KEY", "Conversations", "MemberTask", "read_card", "validate_message"]
 
 LOST_KEY: Final = "kagent.dev/lost"
 """The task metadata key that is set if a crash made the agent forget this turn for good."""
@@ -105,7 +120,7 @@ class Conversations:
         If the exception `refusal` is given, a new message raises it, but a repeated one still returns its
         task.
         """
-        _validate_message(instance, message)
+        validate_message(message, instance.id)
         if message.task_id:
             return await asyncio.shield(self._answer(instance, path, message))
         first = _first_event(instance, message)
@@ -210,7 +225,7 @@ class Conversations:
             await asyncio.sleep(self._limits.poll_interval)  # A replica must first lease a waiting task.
         return task
 
-    async def list_tasks(self, instance: Instance, request: ListTasksRequest) -> ListTasksResponse:
+    async def list_tasks(self, scope: Instance | CallerTasks, request: ListTasksRequest) -> ListTasksResponse:
         """Return a page of tasks, newest first."""
         if not 0 <= request.page_size <= _MAX_PAGE_SIZE:
             raise _invalid("`page_size` is out of range", f"use a value from 1 to {_MAX_PAGE_SIZE}")
@@ -222,7 +237,7 @@ class Conversations:
             matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
         except ValueError:
             raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
-        return await asyncio.to_thread(self._list, instance, request, matching)
+        return await asyncio.to_thread(self._list, scope, request, matching)
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
         """Return an agent's A2A agent card (its name, description and skills) from its ActorTemplate."""
@@ -231,10 +246,7 @@ class Conversations:
             revision = self._store.revision(instance.agent, instance.revision)
             if revision is None:
                 raise errors.instance_not_found()
-            member = next(member for member in revision.members if member.path == path)
-            text = read_container(member.manifest).environment.get("KAGENT_AGENT_CARD_JSON", "{}")
-            default = AgentCard(name=path or instance.agent.agent_template)
-            return json_format.Parse(text, default, ignore_unknown_fields=True)
+            return read_card(revision, path)
 
         return await asyncio.to_thread(read)
 
@@ -280,34 +292,35 @@ class Conversations:
     def _find(self, instance: Instance, path: str, task_id: str) -> StoredTask:
         stored = self._tasks.find(instance.id, path, task_id) if _TASK_ID.fullmatch(task_id) else None
         if stored is None:
-            raise ConversationError(
-                Reason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
-            )
+            raise errors.task_not_found()
         return stored
 
-    def _build(self, instance: Instance, stored: StoredTask) -> Task:
+    def _build(self, instance: Instance | None, stored: StoredTask) -> Task:
         if stored.result is not None:
             task = Task.FromString(stored.result)
         elif events := self._tasks.events(stored.key):
             task = build_task(events)
         else:
             raise errors.instance_not_found()
-        if task.context_id != instance.id:
+        if instance and task.context_id != instance.id:
             _set_context_id(task, instance.id)
         if stored.lost:
             task.metadata[LOST_KEY] = True
         return task
 
-    def _list(self, instance: Instance, request: ListTasksRequest, matching: Status) -> ListTasksResponse:
+    def _list(
+        self, scope: Instance | CallerTasks, request: ListTasksRequest, matching: Status
+    ) -> ListTasksResponse:
         page = ListTasksResponse(page_size=request.page_size or _DEFAULT_PAGE_SIZE)
-        if request.context_id not in {"", instance.id}:
+        instance = scope if isinstance(scope, Instance) else None
+        if instance and request.context_id not in {"", instance.id}:
             return page
         found, page.total_size = self._tasks.page(
-            instance.id,
+            scope.id if isinstance(scope, Instance) else scope,
             page.page_size + 1,
             before=request.page_token,
             matching=matching,
-            inherited=bool(instance.forked_from),
+            inherited=bool(instance and instance.forked_from),
         )
         size = 0
         for stored in found:
@@ -324,12 +337,21 @@ class Conversations:
         return page
 
 
-def _validate_message(instance: Instance, message: Message) -> None:
+def read_card(revision: PreparedRevision, path: str = "") -> AgentCard:
+    """Return the A2A agent card in the ActorTemplate of a revision's top agent, or of a sub-agent."""
+    member = next(member for member in revision.members if member.path == path)
+    text = read_container(member.manifest).environment.get("KAGENT_AGENT_CARD_JSON", "{}")
+    default = AgentCard(name=path or revision.agent.agent_template)
+    return json_format.Parse(text, default, ignore_unknown_fields=True)
+
+
+def validate_message(message: Message, instance_id: str = "") -> None:
+    """Raise ConversationError unless `message` is a user's text for that instance, or for a new one."""
     if not message.message_id:
         raise _invalid("`message.message_id` is required", "use a new UUID for each message")
     if message.role != a2a_pb2.ROLE_USER:
         raise _invalid("`message.role` is not `ROLE_USER`", "set it to `ROLE_USER`")
-    if message.context_id not in {"", instance.id}:
+    if message.context_id not in {"", instance_id}:
         raise _invalid("`message.context_id` is not the instance's ID", "omit it, or use the instance's ID")
     if not all(part.HasField("text") for part in message.parts):
         problem = "`message.parts` contains a part that is not text"

@@ -35,6 +35,13 @@ def instance_not_found() -> ConversationError:
     return ConversationError(Reason.INSTANCE_NOT_FOUND, INSTANCE_NOT_FOUND.message, INSTANCE_NOT_FOUND.hint)
 
 
+def task_not_found() -> ConversationError:
+    """Build the error for a task that does not exist or belongs to another conversation."""
+    return ConversationError(
+        Reason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
+    )
+
+
 def task_in_progress() -> ConversationError:
     """Build the error for a message that arrives while the agent is still working on an earlier one."""
     message = "the agent is still working on an earlier message"

@@ -69,6 +69,7 @@ _CHILD_NEEDS_INPUT: Final = Failure(
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
 _STOP_OUTCOMES: Final = {
     Stop.CANCELED: (a2a_pb2.TASK_STATE_CANCELED, None),
+    Stop.RESTORED: (a2a_pb2.TASK_STATE_FAILED, protocol.OUTCOME_UNKNOWN),
     Stop.DRAINED: (
         a2a_pb2.TASK_STATE_CANCELED,
         Failure("INSTANCE_STOPPING", "the instance is being suspended or deleted", "check its state"),
@@ -201,6 +202,8 @@ class TaskReader:
 
         Return the event that ends or pauses the task, which the caller must store.
         """
+        if self._stop is Stop.RESTORED:
+            return self._stopped()
         await self._prepare()
         backoff, give_up_at = Backoff(0.05, 2.0), None
         while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
@@ -299,8 +302,11 @@ class TaskReader:
         """Give the actor the turns that it lost, including a question that this task's message answers."""
         tasks, earlier_events = self._log.tasks, self._appender.last - 1
         try:
-            await restore_turns(client, tasks, self._instance.id, self._previous)
-            if earlier_events and await client.count_events(self._task.id) < earlier_events:
+            await restore_turns(client, tasks, self._instance, self._previous)
+            known_events = await client.count_events(self._task.id) if earlier_events else 0
+            if known_events > earlier_events:  # The actor already got an answer that the store has lost.
+                raise _InvalidOutputError(protocol.OUTCOME_UNKNOWN)
+            if known_events < earlier_events:
                 await client.restore(await asyncio.to_thread(tasks.events, self._task.key, 0, earlier_events))
         except AioRpcError as error:
             if error.code() is not StatusCode.UNIMPLEMENTED:

@@ -48,6 +48,9 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
                 call |= {"status": activity.phase, "result": activity.detail}
     for child in tasks.children(stored):
         _attach_child(describe_turn(tasks, child), child.path, calls)
+    for call in calls:
+        if call["result"] is None and protocol.is_outcome_unknown(task.status):
+            call["status"] = "unknown"
     failure = protocol.read_failure(task.status)
     return {
         "id": task.id,

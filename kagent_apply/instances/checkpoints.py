@@ -7,7 +7,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.container import read_container
+from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.background import FailureLog, PeriodicJob
 from kagent_apply.instances.errors import (
     OperationError,
@@ -19,11 +20,17 @@ from kagent_apply.instances.errors import (
 from kagent_apply.instances.events import Phase
 from kagent_apply.instances.lease import LeaseLostError
 from kagent_apply.instances.service import Operations, new_instance_id, require_unblocked
-from kagent_apply.instances.steps import StepContext, describe_member, instance_name, require_snapshots
+from kagent_apply.instances.steps import (
+    StepContext,
+    describe_member,
+    find_actor,
+    instance_name,
+    require_snapshots,
+)
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState, plan_checkpoint
 from kagent_apply.model.errors import DriverError, Reason, StatusCode
-from kagent_apply.model.instance import Instance, InstanceName, Member, Operation, Snapshot
+from kagent_apply.model.instance import NO_SNAPSHOT, Instance, InstanceName, Member, Operation, Snapshot
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, Rejected, begin
 from kagent_apply.model.requests import (
     CheckpointName,
@@ -189,7 +196,8 @@ class Checkpoints:
         try:
             driver = require_snapshots(self._executor.drivers, revision)
             for snapshot in checkpoint.snapshots.values():
-                driver.delete_snapshot(checkpoint.agent.namespace, snapshot, deadline.remaining())
+                if snapshot != NO_SNAPSHOT:
+                    driver.delete_snapshot(checkpoint.agent.namespace, snapshot, deadline.remaining())
         except (DriverError, OperationError) as error:
             self._failures.report(error)
         else:
@@ -215,24 +223,27 @@ def _take_snapshots(context: StepContext, checkpoint: Checkpoint) -> dict[str, S
     """
     driver = require_snapshots(context.drivers, context.revision)
     actors = {member.path: _suspend(context, member) for member in context.instance.members}
-    return {
-        path: context.call_driver(Phase.SNAPSHOT, partial(driver.save_snapshot, actors[path], planned.name))
-        for path, planned in checkpoint.snapshots.items()
-    }
+    snapshots = dict.fromkeys(actors, NO_SNAPSHOT)
+    for path, actor in actors.items():
+        if actor is not None:
+            save = partial(driver.save_snapshot, actor, checkpoint.snapshots[path].name)
+            snapshots[path] = context.call_driver(Phase.SNAPSHOT, save)
+    return snapshots
 
 
-def _suspend(context: StepContext, member: Member) -> Actor:
-    name = ActorName(context.instance.agent.namespace, member.actor)
-    actor = context.call_driver(Phase.READ, partial(context.driver.actor, name))
-    problem, hint = "was deleted or replaced", "fork an earlier checkpoint, or create a new instance"
-    if actor is not None and actor.uid == member.uid and actor.state is not ActorState.DELETING:
+def _suspend(context: StepContext, member: Member) -> Actor | None:
+    """Suspend a member's actor. Return None if it is gone, and the store has all that is left of it."""
+    actor = find_actor(context, member)
+    if actor is not None and actor.state is not ActorState.DELETING:
         actor = context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
         if actor.state is ActorState.SUSPENDED:
             return actor
-        # The actor has crashed, so its last snapshot may lack turns that the history contains.
-        problem, hint = (
-            "has crashed",
-            "restart the crashed agent by sending a message that uses it, then retry the checkpoint",
-        )
-    message = f"cannot create a checkpoint, because the Actor for {describe_member(member)} {problem}"
-    raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.ACTOR_UNUSABLE, message, hint)
+    elif read_container(context.prepared_member(member).manifest).runs_kagent_runtime:
+        return None
+    # A fork would lack turns that the history contains.
+    raise OperationError(
+        StatusCode.FAILED_PRECONDITION,
+        Reason.ACTOR_UNUSABLE,
+        f"cannot create a checkpoint, because the Actor for {describe_member(member)} has crashed or is gone",
+        "restart that agent by sending a message that uses it, then retry the checkpoint",
+    )

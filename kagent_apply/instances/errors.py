@@ -164,7 +164,7 @@ def _failure_hint(failure: Failure, instance: str) -> str:
     if failure.reason is FailureReason.SNAPSHOT_UNUSABLE:
         return f"delete the failed fork `{instance}`, and fork another checkpoint"
     if failure.reason is FailureReason.ACTOR_MISMATCH:
-        return f"find out who created the Actor; after it is removed, {recreate}"
+        return f"find out who created the Actor, then {recreate}"
     if failure.reason is FailureReason.ACTOR_CRASHED:
         return f"check the server or Substrate logs for the cause, then {recreate}"
     return recreate

@@ -17,12 +17,13 @@ from kagent_apply.backends.driver import (
     Actor,
     ActorDriver,
     ActorName,
-    ActorOwner,
     ActorState,
     ActorUpdater,
     ActorWaker,
     DriverLookup,
+    Match,
     SnapshotDriver,
+    compare_actor,
 )
 from kagent_apply.errors import ApplyError
 from kagent_apply.instances.errors import checkpoints_unsupported_error, templates_not_ready_error
@@ -40,6 +41,7 @@ from kagent_apply.model.errors import (
     SnapshotUnusableError,
 )
 from kagent_apply.model.instance import (
+    NO_SNAPSHOT,
     Failure,
     FailureReason,
     Instance,
@@ -110,7 +112,7 @@ def create(context: StepContext) -> Instance:
 
 
 def suspend(context: StepContext) -> Instance:
-    """Stop the running tasks, verify that all actors exist and suspend them."""
+    """Stop the running tasks and suspend the actors."""
     context.drain()
     actors = _require_actors(context)
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
@@ -125,7 +127,7 @@ def suspend(context: StepContext) -> Instance:
 
 
 def resume(context: StepContext) -> Instance:
-    """Verify that all actors exist, then set their egress policies and start them."""
+    """Set the actors' egress policies and start them."""
     actors = _require_actors(context)
     context.issue(context.instance.members)
     _start_actors(context, actors)
@@ -133,7 +135,7 @@ def resume(context: StepContext) -> Instance:
 
 
 def delete(context: StepContext) -> Instance:
-    """Stop running tasks, verify that the actors belong to the instance, then suspend and delete them.
+    """Stop running tasks, then suspend and delete the actors that belong to the instance.
 
     If the instance was still being created, this first waits for any CreateActor call that may be in
     flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted anyway.
@@ -141,7 +143,7 @@ def delete(context: StepContext) -> Instance:
     if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
         context.wait_for_earlier_calls()
     context.drain()
-    found = {member.path: _get_actor(context, member) for member in context.instance.members}
+    found = {member.path: find_actor(context, member) for member in context.instance.members}
     actors = {path: actor for path, actor in found.items() if actor is not None}
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
     stuck: dict[str, DriverUnavailableError] = {}
@@ -165,9 +167,9 @@ def update(context: StepContext) -> Instance:
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
         raise templates_not_ready_error(context.revision.target)
     for member in context.instance.members:
-        prepared, actor = context.prepared_member(member), _get_actor(context, member)
-        if actor is None:
-            raise _member_failure(member, FailureReason.ACTOR_MISSING)
+        prepared, actor = context.prepared_member(member), find_actor(context, member)
+        if actor is None or actor.state is ActorState.DELETING:
+            continue  # The next message creates an actor of the new revision.
         actor = _call_existing(context, member, Phase.SUSPEND, partial(context.driver.suspend, actor))
         actor = _call_existing(context, member, Phase.UPDATE, partial(driver.update, actor, prepared))
         _call_existing(context, member, Phase.RESTRICT, partial(context.driver.restrict, actor, prepared))
@@ -389,48 +391,58 @@ def _with_progress(
 
 
 def _require_actors(context: StepContext) -> Actors:
-    """Read the actors to suspend or resume. Fail the instance if one is gone, replaced or crashed.
-
-    There is one exception: if the driver can restart a crashed actor at the next message, that actor is
-    skipped and the instance does not fail.
-    """
+    """Read the actors to suspend or resume, except those that the next message will restart or replace."""
     actors: Actors = {}
     for member in context.instance.members:
-        actor = _get_actor(context, member)
+        actor = find_actor(context, member)
         if not _is_restartable(context, actor):
             actors[member.path] = _require_alive(member, actor)
     return actors
 
 
 def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
-    """Make a Substrate call for an instance's actor. Raise MemberFailedError if the actor is gone."""
+    """Make a Substrate call for an instance's actor. Fail the instance if the actor is gone for good."""
     try:
         return context.call_driver(phase, call)
     except ActorGoneError:
+        if _can_replace_actors(context):
+            raise  # The operation is retried, and then skips this actor.
         raise _member_failure(member, FailureReason.ACTOR_MISSING) from None
 
 
+def _can_replace_actors(context: StepContext) -> bool:
+    """Return whether a message can replace a lost actor. Without messages, an actor has the only state."""
+    return isinstance(context.driver, ActorWaker) and context.instance.status.state is not State.CREATING
+
+
 def _is_restartable(context: StepContext, actor: Actor | None) -> bool:
-    """Return whether an actor has crashed, but the driver can restart it when the next message arrives."""
-    return actor is not None and actor.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker)
+    """Return whether an actor is gone or has crashed, and the next message will replace or restart it."""
+    is_lost = actor is None or actor.state in {ActorState.CRASHED, ActorState.DELETING}
+    return is_lost and _can_replace_actors(context)
 
 
 def _require_state(context: StepContext, member: Member, actor: Actor, state: ActorState) -> None:
-    if _is_restartable(context, actor) and context.instance.status.state is not State.CREATING:
+    if _is_restartable(context, actor):
         return  # Failing the instance would end its conversation.
     if _require_alive(member, actor).state is not state:
         message = f"the Actor for {describe_member(member)} is `{actor.state}`, expected `{state}`"
         raise DriverUnavailableError(message, "retry the request")
 
 
-def _get_actor(context: StepContext, member: Member) -> Actor | None:
-    name, driver = _actor_name(context, member), context.driver
-    is_foreign = member.uid and isinstance(driver, ActorOwner) and not driver.owns(member.uid)
-    if is_foreign and context.instance.status.operation is not Operation.DELETE:
-        message = "the instance was created by another server, whose `--state` directory holds its data"
-        raise DriverRejectedError(message, "use that server or, if the data is lost, delete the instance")
-    actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
-    return None if actor is None else _check_identity(context, member, actor)
+def find_actor(context: StepContext, member: Member) -> Actor | None:
+    """Read a member's actor. Return None if it is missing, or if this operation must leave it alone.
+
+    Raises:
+        MemberFailedError: The actor is the wrong one, and cannot be replaced.
+    """
+    actor = context.call_driver(Phase.READ, partial(context.driver.actor, _actor_name(context, member)))
+    if actor is None or (match := compare_actor(member, actor)) is Match.CURRENT:
+        return actor
+    operation = context.instance.status.operation
+    if operation is not Operation.DELETE and not _can_replace_actors(context):
+        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
+    # Our actor of another revision may be stopped, but never started or copied.
+    return actor if match is Match.OUTDATED and operation in {Operation.SUSPEND, Operation.DELETE} else None
 
 
 def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
@@ -448,20 +460,6 @@ def _actor_name(context: StepContext, member: Member) -> ActorName:
     return ActorName(context.instance.agent.namespace, member.actor)
 
 
-def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
-    """Return the actor if its template and UID match the stored ones; otherwise fail the instance."""
-    expected = {
-        (context.instance.agent.namespace, template)
-        for template in (member.actor_template, member.previous_template)
-        if template
-    }
-    if (actor.template_namespace, actor.actor_template) not in expected or (
-        member.uid and actor.uid != member.uid
-    ):
-        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
-    return actor
-
-
 def _has_unconfirmed_actors(context: StepContext) -> bool:
     return any(member.progress is MemberProgress.PLANNED for member in context.instance.members)
 
@@ -477,19 +475,22 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
     If that actor has since disappeared, return None instead of creating another.
     """
     if member.progress is not MemberProgress.PLANNED:
-        return _get_actor(context, member)
+        return find_actor(context, member)
     name, prepared = _actor_name(context, member), context.prepared_member(member)
-    if member.source is None:
+    if member.source is None or member.source == NO_SNAPSHOT:
         call = partial(context.driver.create, name, prepared)
     else:
         call = partial(
             require_snapshots(context.drivers, context.revision).restore, name, prepared, member.source
         )
     try:
-        return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
+        actor = context.call_driver(Phase.CREATE, call)
     except SnapshotUnusableError as error:
         message = f"cannot restore {describe_member(member)} from the checkpoint: {error.message}"
         raise MemberFailedError(Failure(FailureReason.SNAPSHOT_UNUSABLE, message)) from None
+    if compare_actor(member, actor) is not Match.CURRENT:
+        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
+    return actor
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:
@@ -546,7 +547,7 @@ def _release_workers(context: StepContext) -> None:
     context.record(_with_progress(context, MemberProgress.FENCED, {}))
     for member in context.instance.members:
         with suppress(DriverError, MemberFailedError):
-            actor = _get_actor(context, member)
+            actor = find_actor(context, member)
             if actor is not None and actor.state not in _STOPPED_STATES:
                 context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
 

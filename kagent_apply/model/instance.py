@@ -38,6 +38,14 @@ class InstanceName:
     id: str
 
 
+@dataclass(frozen=True, slots=True)
+class AgentAddress:
+    """An agent as A2A clients name it: by its namespace and its Agent or AgentTemplate, without a Harness."""
+
+    namespace: str
+    name: str
+
+
 class State(IntEnum):
     """The lifecycle state of an instance. Values match the `AgentInstanceState` protobuf enum."""
 
@@ -189,6 +197,10 @@ class Snapshot:
     uid: str = ""
 
 
+NO_SNAPSHOT: Final = Snapshot("", "none")
+"""Stands in for the snapshot of an actor that was lost. A fork gets a new actor, which catches up."""
+
+
 @dataclass(frozen=True, slots=True)
 class Member:
     """One actor of an instance. `uid` is empty until Substrate assigns it, and changes only with `actor`.
@@ -241,6 +253,10 @@ class Instance:
     version: int = 0
     forked_from: str = ""
     blocked: bool = False
+
+    def member(self, path: str) -> Member:
+        """Return the record of the actor at a sub-agent path, which must exist. The top agent's is empty."""
+        return next(member for member in self.members if member.path == path)
 
     @property
     def authority(self) -> str:

@@ -50,14 +50,14 @@ FAILURE_REASONS: Final = {
     Operation.CREATE: frozenset(FailureReason),
     Operation.SUSPEND: frozenset(FailureReason) - _CREATION_FAILURES,
     Operation.RESUME: frozenset(FailureReason) - _CREATION_FAILURES,
-    Operation.DELETE: frozenset({FailureReason.ACTOR_MISMATCH}),
+    Operation.DELETE: frozenset[FailureReason](),
     Operation.CHECKPOINT: frozenset[FailureReason](),
-    Operation.UPDATE: frozenset({FailureReason.ACTOR_MISSING, FailureReason.ACTOR_MISMATCH}),
+    Operation.UPDATE: frozenset[FailureReason](),
 }
 """The reasons for which each operation may mark an instance FAILED.
 
 If Substrate rejects a call, only a new instance becomes FAILED: an existing one would lose its conversation.
-DELETE tolerates missing and crashed actors.
+SUSPEND and RESUME fail only on `ate.dev/v1alpha1`, where the store has no conversation to restore.
 """
 
 INITIAL_STATUS: Final = LifecycleStatus(State.CREATING, Operation.CREATE, claim=1)

@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import json
 import re
+from collections.abc import Awaitable, Callable
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from a2a.types import a2a_pb2 as a2a
 from a2a.utils.task import apply_history_length
 from google.protobuf.message_factory import GetMessageClass
 
-from kagent_apply.conversations.conversations import Conversations
-from kagent_apply.instances.errors import OperationError
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
+from kagent_apply.conversations.conversations import Conversations, read_card, validate_message
+from kagent_apply.instances.errors import OperationError, from_not_served
 from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import FieldViolation, Reason, StatusCode
-from kagent_apply.model.instance import Instance
-from kagent_apply.server.a2a_access import ConversationAccess
-from kagent_apply.server.auth.model import Verb
+from kagent_apply.model.instance import AgentAddress, AgentName, Instance, InstanceName
+from kagent_apply.revisions.status import NotServed, Revisions
+from kagent_apply.server.a2a_access import SHARE_HEADER, ConversationAccess, read_address
+from kagent_apply.server.auth.model import Caller, Verb
 from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
 from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
-from kagent_apply.server.rpc import RpcContext, RpcMethod
+from kagent_apply.server.rpc import Incoming, RpcContext, RpcMethod
+from kagent_apply.store.tasks import CallerTasks
 from kagent_runtime.protocol import AFTER_HEADER, SENDER_KEY, TERMINAL_STATES, TRANSCRIPT_EXTENSION
 
 A2A: Final = a2a.DESCRIPTOR.services_by_name["A2AService"]
@@ -83,6 +88,8 @@ class A2AHandlers:
     conversations: Conversations
     access: ConversationAccess
     endpoint: PublicEndpoint
+    create_instance: Callable[[Incoming, Caller], Awaitable[Any]]
+    """Runs CreateAgentInstance, with that method's permission, limits and audit record."""
 
     def methods(self) -> tuple[RpcMethod, ...]:
         """Return each A2A RPC with its handler, for registration with the gRPC and HTTP listeners."""
@@ -127,7 +134,7 @@ class A2AHandlers:
         this header, the task may also be a finished one.
         """
         after = _replay_position(call)
-        instance = await self._authorize(call, request.tenant, Verb.GET)
+        instance = await self._authorize_task(call, request.tenant, request.id, Verb.GET)
         async with aclosing(self.conversations.follow(instance, request.id, after=after)) as events:
             async for event in events:
                 if after is None and event.task.status.state in TERMINAL_STATES:
@@ -137,7 +144,7 @@ class A2AHandlers:
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
         """Return a task's current state. Add its transcript if the `a2a-extensions` header requests it."""
         _check_history_length(request.history_length)
-        instance = await self._authorize(call, request.tenant, Verb.GET)
+        instance = await self._authorize_task(call, request.tenant, request.id, Verb.GET)
         task = await self.conversations.get(instance, request.id)
         if any(TRANSCRIPT_EXTENSION in header for header in call.incoming.header_values("a2a-extensions")):
             # As text, because protobuf would turn the integers in tool arguments into floats.
@@ -147,26 +154,42 @@ class A2AHandlers:
         return apply_history_length(task, request)
 
     async def list(self, request: a2a.ListTasksRequest, call: RpcContext) -> a2a.ListTasksResponse:
-        """Return a page of tasks, newest first."""
-        instance = await self._authorize(call, request.tenant, Verb.GET)
+        """Return a page of the tasks of one conversation, or of all that the caller has with an agent."""
+        address = _read_address(call, request.tenant)
+        if isinstance(address, AgentAddress) and not request.context_id:
+            caller = await _authorize_agent(call, address, Verb.GET)
+            return await self.conversations.list_tasks(CallerTasks(address, caller.subject), request)
+        instance = await self.access.authorize(call, address, Verb.GET, request.context_id)
         return await self.conversations.list_tasks(instance, request)
 
     async def cancel(self, request: a2a.CancelTaskRequest, call: RpcContext) -> a2a.Task:
         """Cancel a task and return it once it has stopped."""
-        instance = await self._authorize(call, request.tenant, Verb.UPDATE)
+        instance = await self._authorize_task(call, request.tenant, request.id, Verb.UPDATE)
         return await self.conversations.cancel(instance, request.id)
 
     async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
-        """Return the instance's A2A agent card, which describes the agent and how to reach it."""
-        instance = await self._authorize(call, request.tenant, Verb.GET)
-        return self.endpoint.card(await self.conversations.card(instance), instance)
+        """Return the A2A agent card of an agent or instance, which describes it and how to reach it."""
+        address, revisions = _read_address(call, request.tenant), call.dependencies.revisions
+        if isinstance(address, InstanceName):
+            instance = await self.access.authorize(call, address, Verb.GET)
+            return self.endpoint.card(await self.conversations.card(instance), instance.agent, instance.id)
+        await _authorize_agent(call, address, Verb.GET)
+        revision = revisions.serving(_find_agent(revisions, address))
+        if isinstance(revision, NotServed):
+            raise from_not_served(revision)
+        return self.endpoint.card(read_card(revision), revision.agent)
 
     async def _submit(self, request: a2a.SendMessageRequest, call: RpcContext) -> tuple[Instance, a2a.Task]:
         _check_history_length(request.configuration.history_length)
         if request.configuration.task_push_notification_config.url:
             raise RpcError(_NO_PUSH)
         call.request_id = request.message.message_id
-        instance = await self._authorize(call, request.tenant, Verb.UPDATE)
+        address, message = _read_address(call, request.tenant), request.message
+        if isinstance(address, AgentAddress) and not (message.context_id or message.task_id):
+            address = await self._start_conversation(call, address, message)
+        instance = await self.access.authorize(
+            call, address, Verb.UPDATE, message.context_id, message.task_id
+        )
         if request.message.task_id and call.caller:  # The transcript shows who approved a call.
             request.message.metadata[SENDER_KEY] = call.caller.subject
         refusal = None
@@ -179,12 +202,60 @@ class A2AHandlers:
                 refusal = error  # A repeated message starts no turn, so it is still answered.
         return instance, await self.conversations.send(instance, request.message, refusal=refusal)
 
-    async def _authorize(self, call: RpcContext, tenant: str, verb: Verb) -> Instance:
-        if any(
-            text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")
-        ):
-            raise RpcError(_WRONG_VERSION)
-        return await self.access.authorize(call, tenant, verb)
+    async def _start_conversation(
+        self, call: RpcContext, address: AgentAddress, message: a2a.Message
+    ) -> InstanceName:
+        """Create the instance for a first message, or find the one that the caller's earlier attempt made."""
+        # A message that would be refused must not leave an instance behind.
+        caller = await _authorize_agent(call, address, Verb.UPDATE)
+        validate_message(message)
+        if call.incoming.header_values(SHARE_HEADER):
+            problem, hint = "a share token cannot start a conversation", "set the shared one's context ID"
+            raise invalid_argument([FieldViolation("message.context_id", problem, hint)])
+        # A message ID can be longer than a request ID, and a client may send one message to several agents.
+        digest = hashlib.sha256(f"{address.name}/{message.message_id}".encode()).hexdigest()
+        request = CreateAgentInstanceRequest(
+            namespace=address.namespace,
+            harness=_find_agent(call.dependencies.revisions, address).harness,
+            agent_template=address.name,
+            request_id=f"a2a-{digest}",
+        )
+        response = await self.create_instance(replace(call.incoming, decode=lambda: request), caller)
+        return InstanceName(address.namespace, response.agent_instance.id)
+
+    async def _authorize_task(self, call: RpcContext, tenant: str, task_id: str, verb: Verb) -> Instance:
+        return await self.access.authorize(call, _read_address(call, tenant), verb, task_id=task_id)
+
+
+def _read_address(call: RpcContext, tenant: str) -> InstanceName | AgentAddress:
+    if any(text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")):
+        raise RpcError(_WRONG_VERSION)
+    return read_address(call.incoming, tenant)
+
+
+async def _authorize_agent(call: RpcContext, address: AgentAddress, verb: Verb) -> Caller:
+    await call.authenticate_async()
+    return call.authorize(verb, address.namespace, address.name)
+
+
+def _find_agent(revisions: Revisions, address: AgentAddress) -> AgentName:
+    """Return the only agent with an address, or raise an error that says why there is none."""
+    agents = [
+        pair.agent for pair in revisions.pairs(address.namespace) if pair.agent.agent_template == address.name
+    ]
+    if len(agents) == 1:
+        return agents[0]
+    if agents:
+        problem = f"the AgentTemplate `{address.name}` runs on several Harnesses"
+        hint = "choose one with `kagent-apply create`, and send the instance's ID as the context ID"
+        raise invalid_argument([FieldViolation("tenant", problem, hint)])
+    absent = revisions.serving(AgentName(address.namespace, "", address.name))
+    if isinstance(absent, NotServed) and absent.unknown:  # The server is still loading its agents.
+        raise from_not_served(absent)
+    problem = f"there is no agent named `{address.namespace}/{address.name}`"
+    raise RpcError(
+        RpcFailure("NOT_FOUND", Reason.NO_REVISION_SERVES, problem, "run `kagent-apply revisions`")
+    )
 
 
 def _update(call: RpcContext, instance: Instance) -> Instance:

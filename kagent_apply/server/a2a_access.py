@@ -8,9 +8,24 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from kagent_apply.conversations.errors import task_not_found
 from kagent_apply.model.errors import FieldViolation, Reason
-from kagent_apply.model.instance import Instance, InstanceName, Permission, Share, State, share_digest
-from kagent_apply.model.requests import parse_instance_name
+from kagent_apply.model.instance import (
+    AgentAddress,
+    Instance,
+    InstanceName,
+    Permission,
+    Share,
+    State,
+    share_digest,
+)
+from kagent_apply.model.requests import (
+    canonical_uuid,
+    parse_instance_name,
+    validate_id,
+    validate_namespace,
+    validate_object_name,
+)
 from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.errors import RpcError, RpcFailure, instance_not_found, invalid_argument
 from kagent_apply.server.rpc import Incoming, RpcContext, require_valid
@@ -52,14 +67,22 @@ class ConversationAccess:
         self._loop = asyncio.get_running_loop()
         self._shared: dict[str, tuple[asyncio.Task[None], set[RpcContext]]] = {}
 
-    async def authorize(self, call: RpcContext, tenant: str, verb: Verb) -> Instance:
+    async def authorize(
+        self,
+        call: RpcContext,
+        name: InstanceName | AgentAddress,
+        verb: Verb,
+        context_id: str = "",
+        task_id: str = "",
+    ) -> Instance:
         """Return the instance that an A2A request is for, if the caller may use `verb` on it.
 
-        Otherwise raise `RpcError`. `tenant` is the A2A request field that can name the instance, as
-        `NAMESPACE/ID`.
+        Otherwise raise `RpcError` or `ConversationError`. At an agent's address, the request's `context_id`
+        or else its `task_id` selects the instance.
         """
-        name = _route(call.incoming, tenant)
         await call.authenticate_async()
+        if isinstance(name, AgentAddress):
+            name = await self._find_conversation(call, name, verb, context_id, task_id)
         caller = call.authorize(verb, name.namespace, name.id)
         if tokens := call.incoming.header_values(SHARE_HEADER):
             await self._check_share(call, ",".join(tokens), name, verb)
@@ -75,9 +98,29 @@ class ConversationAccess:
         """Fail the running requests that use the token of a revoked share. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
-    async def _check_share(self, call: RpcContext, token: str, name: InstanceName, verb: Verb) -> None:
+    async def _find_conversation(
+        self, call: RpcContext, agent: AgentAddress, verb: Verb, context_id: str, task_id: str
+    ) -> InstanceName:
+        """Find an instance of `agent`. One that the caller cannot use gets the error of an unknown one."""
+        caller = call.authorize(verb, agent.namespace, agent.name)
+        if context_id:
+            if violations := list(validate_id("context_id", context_id)):
+                raise invalid_argument(violations)
+            found = await asyncio.to_thread(self._store.instance, InstanceName(agent.namespace, context_id))
+        else:
+            found = await asyncio.to_thread(self._store.find_by_task, canonical_uuid(task_id))
+        if found and AgentAddress(found.agent.namespace, found.agent.agent_template) == agent:
+            share = await self._find_share(",".join(call.incoming.header_values(SHARE_HEADER)))
+            if found.creator == caller.subject or (share and share.instance == found.id):
+                return InstanceName(agent.namespace, found.id)
+        raise instance_not_found() if context_id else task_not_found()
+
+    async def _find_share(self, token: str) -> Share | None:
         digest = share_digest(token)
-        share = await asyncio.to_thread(self._store.share, digest) if digest else None
+        return await asyncio.to_thread(self._store.share, digest) if digest else None
+
+    async def _check_share(self, call: RpcContext, token: str, name: InstanceName, verb: Verb) -> None:
+        share = await self._find_share(token)
         if share is None or (share.namespace, share.instance) != (name.namespace, name.id):
             raise RpcError(_INVALID_SHARE)
         call.name = f"{name.id}/shares/{share.id}"
@@ -120,11 +163,11 @@ async def _recheck(call: RpcContext) -> None:
         call.interrupt(error)
 
 
-def _route(incoming: Incoming, tenant: str) -> InstanceName:
-    """Return the namespace and ID of the instance that an A2A request is for.
+def read_address(incoming: Incoming, tenant: str) -> InstanceName | AgentAddress:
+    """Return the instance or agent that an A2A request is for, or raise `RpcError`.
 
-    They come from the `x-kagent-agent-instance-*` headers or the request's `tenant` field (`NAMESPACE/ID`).
-    If both are present, they must agree.
+    It comes from the `x-kagent-agent-instance-*` headers or the request's `tenant` field, which is
+    `NAMESPACE/ID` or `NAMESPACE/NAME`. If both are present, they must agree.
     """
     namespaces, ids = set(incoming.header_values(NAMESPACE_HEADER)), set(incoming.header_values(ID_HEADER))
     if tenant:
@@ -132,8 +175,12 @@ def _route(incoming: Incoming, tenant: str) -> InstanceName:
         namespaces.add(namespace)
         ids.add(instance_id)
     if len(namespaces) != 1 or len(ids) != 1 or "" in ids:
-        hint = "use the URL on the instance's agent card, or set `tenant` to `NAMESPACE/ID`"
+        hint = "use the URL on the agent card, or set `tenant` to `NAMESPACE/NAME` or `NAMESPACE/ID`"
         raise invalid_argument(
-            [FieldViolation("tenant", "the request must name exactly one AgentInstance", hint)]
+            [FieldViolation("tenant", "the request must name exactly one agent or AgentInstance", hint)]
         )
-    return require_valid(parse_instance_name(namespaces.pop(), ids.pop()))
+    namespace, name = namespaces.pop(), ids.pop()
+    if canonical_uuid(name):
+        return require_valid(parse_instance_name(namespace, name))
+    violations = [*validate_namespace(namespace), *validate_object_name("tenant", name)]
+    return require_valid(violations or AgentAddress(namespace, name))

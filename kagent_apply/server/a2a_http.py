@@ -35,8 +35,9 @@ from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
 from kagent_apply.settings.loopback import is_loopback_address
 
 _CARD_PATH: Final = "/.well-known/agent-card.json"
-_INSTANCE_PREFIX: Final = re.compile(r"(?:/agents/|/(?!tasks/))(?P<namespace>[^/]+)/(?P<id>[0-9A-Fa-f-]{36})")
-"""Matches the start of a URL path that names an instance: `/agents/NAMESPACE/ID` or `/NAMESPACE/ID`."""
+_AGENT_PREFIX: Final = re.compile(r"/agents/(?P<namespace>[^/]+)/(?P<id>[^/]+)")
+_TENANT_PREFIX: Final = re.compile(r"/(?!tasks/)(?P<namespace>[^/]+)/(?P<id>[0-9A-Fa-f-]{36})")
+"""A path starts with `/agents/NAMESPACE/NAME`, `/agents/NAMESPACE/ID` or `/NAMESPACE/ID`."""
 
 _REST_ROUTES: Final = {
     "POST /message:send": "SendMessage",
@@ -90,7 +91,7 @@ _UNKNOWN_METHOD: Final = RpcFailure(
     "NOT_FOUND",
     Reason.CALL_NOT_SERVED,
     "unknown method or path",
-    f"use an A2A 1.0 client, and start from `/agents/NAMESPACE/ID{_CARD_PATH}`",
+    f"use an A2A 1.0 client, and start from `/agents/NAMESPACE/NAME{_CARD_PATH}`",
 )
 _WRONG_TYPE: Final = RpcFailure(
     "INVALID_ARGUMENT",
@@ -187,9 +188,9 @@ class A2AHttpApp:
 def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
     """Split a URL path into its `/agents/NAMESPACE/ID` prefix and the rest.
 
-    The namespace and ID are returned as `x-kagent-agent-instance-*` headers, as in a gRPC request.
+    The namespace and the ID or agent name are returned as `x-kagent-agent-instance-*` headers, as in gRPC.
     """
-    found = _INSTANCE_PREFIX.match(path)
+    found = _TENANT_PREFIX.match(path) or _AGENT_PREFIX.match(path)
     if found is None:
         return [], path.rstrip("/")
     return [(NAMESPACE_HEADER, found["namespace"]), (ID_HEADER, found["id"])], path[found.end() :].rstrip("/")

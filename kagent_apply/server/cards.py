@@ -1,4 +1,4 @@
-"""Build an instance's A2A agent card, which tells clients what the agent does and how to reach it."""
+"""Build an A2A agent card, which tells clients what the agent does and how to reach it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 
 from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
 
-from kagent_apply.model.instance import Instance
+from kagent_apply.model.instance import AgentName
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
 from kagent_runtime import approvals, usage
@@ -32,8 +32,8 @@ class PublicEndpoint:
     grpc_port: int
     http_url: str
 
-    def card(self, rendered: AgentCard, instance: Instance) -> AgentCard:
-        """Return a copy of a rendered A2A agent card that directs clients to `instance` on this server.
+    def card(self, rendered: AgentCard, agent: AgentName, instance_id: str = "") -> AgentCard:
+        """Return a copy of a rendered A2A agent card that directs clients to an agent, or its instance.
 
         The card's addresses, capabilities and authentication schemes are replaced with the server's.
         """
@@ -42,7 +42,7 @@ class PublicEndpoint:
         for name in ("supported_interfaces", "security_schemes", "security_requirements", "signatures"):
             card.ClearField(name)
         # The specification requires these fields, but an AgentTemplate does not.
-        card.description = card.description or f"The agent {instance.agent.agent_template}."
+        card.description = card.description or f"The agent {agent.agent_template}."
         if not card.skills:
             card.skills.add(id="conversation", name=card.name, description=card.description, tags=["text"])
         card.capabilities.CopyFrom(
@@ -54,7 +54,7 @@ class PublicEndpoint:
         )
         card.capabilities.extensions.add(uri=approvals.EXTENSION, description="Approval of tool calls.")
         card.capabilities.extensions.add(uri=usage.EXTENSION, description="Token usage of each task.")
-        self._add_interfaces(card, f"{instance.agent.namespace}/{instance.id}")
+        self._add_interfaces(card, f"{agent.namespace}/{instance_id or agent.agent_template}")
         self._add_security(card)
         return card
 

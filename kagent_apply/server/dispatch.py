@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.auth.audit import RpcRecord
+from kagent_apply.server.auth.model import Caller
 from kagent_apply.server.errors import RpcError, RpcFailure, classify_error, deadline_exceeded
 from kagent_apply.server.http_listener import max_connections
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcContext, RpcMethod
@@ -102,16 +103,19 @@ class Dispatcher:
         """Whether no request is running."""
         return not self._active
 
-    async def run(self, service: str, method: RpcMethod, incoming: Incoming) -> Message | None:
+    async def run(
+        self, service: str, method: RpcMethod, incoming: Incoming, caller: Caller | None = None
+    ) -> Message | None:
         """Run a request's handler and return the response, or None if the handler streamed its response.
 
-        Any error from the handler is converted to `RpcError`.
+        Any error from the handler is converted to `RpcError`. Pass `caller` if this is part of another
+        request, which was already authenticated and counted against the caller's limits.
         """
         follows_task = method.is_async and method.waits
         timeout = math.inf if follows_task else self.limits.max_rpc_timeout
         if incoming.timeout is not None:
             timeout = min(timeout, incoming.timeout)
-        call = RpcContext(self._dependencies, incoming, time.monotonic() + timeout)
+        call = RpcContext(self._dependencies, incoming, time.monotonic() + timeout, caller=caller)
         work = self._run(
             f"{service}/{method.name}", method, call, self._streams if follows_task else self._requests
         )

@@ -235,6 +235,7 @@ def _grpc_options(limits: ServerLimits) -> Sequence[tuple[str, int]]:
         ("grpc.server_handshake_timeout_ms", _HANDSHAKE_MS),
         ("grpc.max_connection_idle_ms", _IDLE_MS),
         ("grpc.keepalive_time_ms", _KEEPALIVE_MS),  # Frees the streams of clients that vanished.
+        ("grpc.http2.min_ping_interval_without_data_ms", 5_000),  # Our client pings every 10 seconds.
         ("grpc.so_reuseport", 0),  # Fail instead of silently sharing the port with another server.
         # With the defaults, gRPC cancels part of a burst of RPCs before the event loop can accept it.
         ("grpc.server.max_pending_requests", _MAX_QUEUED_RPCS),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
@@ -86,8 +87,12 @@ async def _build_server(dependencies: Dependencies, settings: Settings, limits: 
         raise
     access = ConversationAccess(dependencies.store)
     endpoint = PublicEndpoint(settings, grpc.port, http.url)
-    a2a = A2AHandlers(dependencies.conversations, access, endpoint).methods()
-    grpc.add_service(INSTANCES, InstanceHandlers(dependencies, access.on_revoked).methods())
+    instances = InstanceHandlers(dependencies, access.on_revoked).methods()
+    create = next(method for method in instances if method.name == "CreateAgentInstance")
+    a2a = A2AHandlers(
+        dependencies.conversations, access, endpoint, partial(dispatcher.run, INSTANCES.name, create)
+    ).methods()
+    grpc.add_service(INSTANCES, instances)
     grpc.add_service(CHECKPOINTS, CheckpointHandlers(dependencies.checkpoints).methods())
     grpc.add_service(REVISIONS, RevisionHandlers(dependencies).methods())
     grpc.add_service(A2A, a2a)

@@ -65,7 +65,7 @@ OptionalListen = Annotated[str, _matching(f"|{_ADDRESS}", f"`HOST:PORT`, such as
 BaseUrl = Annotated[
     str, _matching(r"|https?://[^\s/@?#]+(/[^\s?#]*)?", "an HTTP URL without credentials or a query")
 ]
-Store = Annotated[str, _matching("|(sqlite:///|postgresql://).+", "`sqlite:///PATH` or `postgresql://…`")]
+Store = Annotated[str, _matching("|(sqlite:///|postgres(ql)?://).+", "`sqlite:///PATH` or `postgresql://…`")]
 BackendAddress = Annotated[
     str, _matching(f"{EMBEDDED}|dns:///{_ADDRESS}", "`embedded` or `dns:///HOST:PORT`")
 ]

@@ -56,7 +56,7 @@ class PostgreSQLDatabase:
 
     engine: Engine
     autocommit: Engine
-    """The same pool in autocommit mode."""
+    """The same pool in autocommit mode. Behind a pooler it is `engine`, as timeouts need a transaction."""
 
     def read(self, work: Work[T]) -> T:
         """Run read-only statements in autocommit mode."""
@@ -84,42 +84,60 @@ def parse_url(url: str) -> URL:
         parsed = make_url(url)
     except (ArgumentError, ValueError):
         raise StoreOpenError("the store URL is invalid", _URL_HINT) from None
-    if url.partition("?")[0].count("@") > 1:
+    if url.count("@") > 1:  # Part of the password would become the host name, which errors show.
         raise StoreOpenError("the store URL contains an unescaped `@`", _URL_HINT)
     return parsed
 
 
 def open_postgresql(url: URL) -> PostgreSQLDatabase:
     """Connect to the database and run pending migrations. Raise StoreOpenError on failure."""
-    run_migrations(url, commit=True)
-    engine = _engine(url, _RESPONSE_TIMEOUT)
-    return PostgreSQLDatabase(engine, engine.execution_options(isolation_level="AUTOCOMMIT"))
+    is_pooled = run_migrations(url, commit=True)
+    engine = _engine(url, _RESPONSE_TIMEOUT, is_pooled=is_pooled)
+    autocommit = engine if is_pooled else engine.execution_options(isolation_level="AUTOCOMMIT")
+    return PostgreSQLDatabase(engine, autocommit)
 
 
-def run_migrations(url: URL, *, commit: bool) -> None:
-    """Run pending migrations, and roll them back unless `commit` is set. Raise StoreOpenError on failure."""
-    migrating = _engine(url, _MIGRATION_RESPONSE_TIMEOUT)
+def run_migrations(url: URL, *, commit: bool) -> bool:
+    """Run pending migrations, and roll them back unless `commit` is set. Raise StoreOpenError on failure.
+
+    Return whether the connection leads through a pooler, such as PgBouncer.
+    """
+    migrating = _engine(url, _MIGRATION_RESPONSE_TIMEOUT, is_pooled=True)
     try:
         with migrating.connect() as connection:
             _migrate_under_lock(connection)
+            # At login, a pooler announces a process ID of its own making.
+            announced = connection.connection.pgconn.backend_pid
+            is_pooled: bool = connection.scalar(text("SELECT pg_backend_pid()")) != announced
             if commit:
                 connection.commit()
+            return is_pooled
     except SQLAlchemyError as error:
         raise StoreOpenError(
-            f"cannot open the store: the PostgreSQL server {_describe_error(error)}",
-            "check the URL in `--store`, that PostgreSQL is running, and that the user may create tables",
+            f"cannot open the PostgreSQL store: {_describe_error(error, url)}",
+            "check the URL in `--store`, that the user may create tables, and that any pooler is in session"
+            " or transaction mode",
         ) from None
     finally:
         migrating.dispose()
 
 
-def _engine(url: URL, response_timeout: float) -> Engine:
-    options = " ".join(f"-c {name}={value}" for name, value in _SESSION_SETTINGS.items())
-    url_options = url.query.get("options", "")
-    arguments = {name: value for name, value in _CONNECT_DEFAULTS.items() if name not in url.query}
+def _engine(url: URL, response_timeout: float, *, is_pooled: bool) -> Engine:
+    """Create a connection pool. With `is_pooled`, nothing outlasts a transaction.
+
+    A pooler refuses startup options, and may run each transaction in another session.
+    """
+    arguments: dict[str, Any] = {
+        name: value for name, value in _CONNECT_DEFAULTS.items() if name not in url.query
+    }
+    if is_pooled:
+        arguments["prepare_threshold"] = None
+    else:
+        options = " ".join(f"-c {name}={value}" for name, value in _SESSION_SETTINGS.items())
+        arguments["options"] = f"{options} {url.query.get('options', '')}".strip()
     engine = create_engine(
         url.set(drivername="postgresql+psycopg"),
-        connect_args={**arguments, "options": f"{options} {url_options}".strip()},
+        connect_args=arguments,
         hide_parameters=True,
         isolation_level="READ COMMITTED",  # Statements after a lock must see the latest commits.
         max_overflow=0,
@@ -128,6 +146,9 @@ def _engine(url: URL, response_timeout: float) -> Engine:
         pool_timeout=10,
     )
     event.listen(engine, "do_connect", partial(_connect, response_timeout))
+    if is_pooled:
+        settings = "; ".join(f"SET LOCAL {name} = '{value}'" for name, value in _SESSION_SETTINGS.items())
+        event.listen(engine, "begin", lambda connection: connection.exec_driver_sql(settings))
     return engine
 
 
@@ -139,13 +160,12 @@ def _migrate_under_lock(connection: Connection) -> None:
     migrate(connection)
 
 
-def _describe_error(error: SQLAlchemyError) -> str:
-    """Describe a PostgreSQL error by its SQLSTATE code.
-
-    psycopg's message is left out, because it may quote the database URL and its password.
-    """
-    code = getattr(error.orig, "sqlstate", None) if isinstance(error, DBAPIError) else None
-    return f"returned SQLSTATE `{code}`" if code else "is unreachable or rejected the login"
+def _describe_error(error: SQLAlchemyError, url: URL) -> str:
+    """Return the reason that PostgreSQL or libpq gave, without passwords or the lines that may quote data."""
+    reason = str(error.orig if isinstance(error, DBAPIError) else error)
+    for password in filter(None, (url.password, *url.normalized_query.get("password", ()))):
+        reason = reason.replace(password, "[redacted]")
+    return " ".join(reason.partition("\n")[0].split())
 
 
 class TimeoutConnection(psycopg.Connection[Any]):

@@ -342,6 +342,9 @@ HISTORY_REFERENCE: Final = Table(
 )
 """Each row says that `owner`, a checkpoint or fork, inherits the tasks of `instance` up to `last_task`."""
 
+ORIGIN: Final = Table("origin", METADATA, Column("fingerprint", PlainText, primary_key=True))
+"""One row, which tells this database from a restored backup of it. See `backups.py`."""
+
 
 def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
     """Return the database key that detects a message being sent twice.

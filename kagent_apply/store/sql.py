@@ -45,7 +45,7 @@ from kagent_apply.store.schema import (
 )
 
 _SQLITE: Final = "sqlite:///"
-_POSTGRESQL: Final = "postgresql://"
+_POSTGRESQL: Final = ("postgresql://", "postgres://")
 _URL_HINT: Final = (
     "use `sqlite:///PATH` (four slashes for an absolute path) or `postgresql://USER@HOST/DATABASE`"
 )
@@ -195,6 +195,11 @@ class SqlStore:
         """Look up the instance that was created with `request_id`, even if it is deleted."""
         rows = self._read(_BY_REQUEST, request_key=request_key(creator, namespace, request_id))
         return next(map(read_instance, rows), None)
+
+    def find_by_task(self, task_id: str) -> Instance | None:
+        """Look up the instance that ran a task, whoever created it."""
+        query = SELECT_INSTANCE.join_from(INSTANCE, TASK).where(TASK.c.id == task_id)
+        return next(map(read_instance, self._read(query)), None)
 
     def instances(
         self, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page

@@ -24,12 +24,22 @@ from sqlalchemy import (
     update,
 )
 
-from kagent_apply.model.instance import Instance, LifecycleStatus, State, admits_messages
+from kagent_apply.model.instance import AgentAddress, Instance, LifecycleStatus, State, admits_messages
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.queries import SELECT_INSTANCE
-from kagent_apply.store.schema import INSTANCE, SECONDS, TASK, TASK_EVENT, Now, message_key, read_instance
+from kagent_apply.store.schema import (
+    INSTANCE,
+    LISTING,
+    SECONDS,
+    TASK,
+    TASK_EVENT,
+    Now,
+    listing_key,
+    message_key,
+    read_instance,
+)
 
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
@@ -44,6 +54,7 @@ class Stop(StrEnum):
     CANCELED = "canceled"
     DRAINED = "drained"
     DEADLINE = "deadline"
+    RESTORED = "restored"
 
 
 class Conflict(Enum):
@@ -91,6 +102,13 @@ class StoredTask(NamedTuple):
     stop: str | None = None
     lost: bool = False
     result: bytes | None = None
+
+
+class CallerTasks(NamedTuple):
+    """Selects the tasks of all instances of one agent that one caller created."""
+
+    agent: AgentAddress
+    creator: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +250,7 @@ class TaskStore:
 
     def page(
         self,
-        instance_id: str,
+        scope: str | CallerTasks,
         limit: int,
         *,
         before: str = "",
@@ -241,11 +259,24 @@ class TaskStore:
     ) -> tuple[list[StoredTask], int]:
         """Return one page of the top agent's tasks, newest first, and the total number of matching tasks.
 
+        `scope` is the ID of one instance, or selects several.
         `before` is the ID of the last task on the previous page.
         `matching` gives the required state (0 for any) and the earliest status time.
         `inherited` includes the tasks that a fork got from its checkpoint.
         """
-        filters = [IN_HISTORY if inherited else _OF_INSTANCE, TASK.c.path == ""]
+        if isinstance(scope, CallerTasks):
+            owned = (
+                select(INSTANCE.c.id)
+                .join(LISTING, LISTING.c.instance == INSTANCE.c.id)
+                .where(
+                    LISTING.c.key == listing_key(scope.agent.namespace, scope.creator, None),
+                    INSTANCE.c.agent_template == scope.agent.name,
+                )
+            )
+            in_scope: ColumnElement[bool] = TASK.c.instance.in_(owned)
+        else:
+            in_scope = IN_HISTORY if inherited else _OF_INSTANCE
+        filters = [in_scope, TASK.c.path == ""]
         if matching is not None:
             filters.append(TASK.c.status_micros >= matching.status_micros)
             if matching.state:
@@ -254,8 +285,8 @@ class TaskStore:
         if before:
             position = select(TASK.c.key).where(TASK.c.id == before).correlate(None)
             query = query.where(TASK.c.key < position.scalar_subquery())
-        tasks = [StoredTask(*row) for row in self._read(query, instance_id=instance_id)]
-        return tasks, self._read(select(func.count()).where(*filters), instance_id=instance_id)[0][0]
+        tasks = [StoredTask(*row) for row in self._read(query, instance_id=scope)]
+        return tasks, self._read(select(func.count()).where(*filters), instance_id=scope)[0][0]
 
     def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
         """Return a task's events in order, starting with number `after + 1`."""

@@ -22,6 +22,10 @@ class _Stream(OpenAIStreamedResponse):
     """The number, ID and name of the latest tool call, for each `index` value that the server has sent."""
     _count: int = field(default=0, init=False)
 
+    def __post_init__(self) -> None:
+        # A chunk's usage covers the whole response so far. Some servers send it with every chunk.
+        self._model_profile = {**self._model_profile, "openai_chat_streaming_repeats_usage_totals": True}
+
     def _map_tool_call_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:
         for delta in choice.delta.tool_calls or ():
             name = (delta.function and delta.function.name) or ""

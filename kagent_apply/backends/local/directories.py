@@ -1,6 +1,5 @@
 """Keep the local backend's actors and snapshots in directories.
 
-    id.json                       the prefix of the UIDs of all actors here
     actors/NAME/actor.json        the actor's identity and ActorTemplate
     actors/NAME/data/             working directory and HOME
     actors/NAME/scratch/          temporary files
@@ -40,7 +39,6 @@ class Directories:
     The caller must not change one actor from two threads at once.
 
     Attributes:
-        id: Identifies this directory, because servers that share a database each have their own.
         lock: The descriptor that locks `root`. A child process that inherits it shares the lock.
     """
 
@@ -55,11 +53,6 @@ class Directories:
         for leftover in (self.root / "tmp").iterdir():
             with suppress(OSError):
                 remove_directory(leftover)
-        if not (self.root / "id.json").exists():
-            _write_record(self.root / "tmp" / "id.json", id=uuid.uuid4().hex[:12])
-            (self.root / "tmp" / "id.json").replace(self.root / "id.json")
-            _flush(self.root)
-        self.id: str = json.loads((self.root / "id.json").read_bytes())["id"]
 
     def close(self) -> None:
         """Unlock the directory."""
@@ -94,7 +87,7 @@ class Directories:
         Raises:
             SnapshotUnusableError: The snapshot is missing, was replaced or is damaged.
         """
-        uid = f"{self.id}-{uuid.uuid4()}"
+        uid = str(uuid.uuid4())
         with self._publish(self._actor(name)) as draft:
             if source is None:
                 (draft / "data").mkdir(mode=0o700)

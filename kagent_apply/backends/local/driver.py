@@ -134,10 +134,6 @@ class LocalDriver:
                 _check_engine(member)
             self._container(revision.agent.namespace, member)
 
-    def owns(self, uid: str) -> bool:
-        """Return whether an actor with this UID was created in this server's state directory."""
-        return uid.startswith(self._directories.id)
-
     def set_secrets(self, secrets: Secrets) -> None:
         """Replace the Secrets for the actors that start from now on."""
         self._options = replace(self._options, secrets=secrets)
@@ -253,7 +249,7 @@ class LocalDriver:
 
     def _require(self, actor: Actor) -> None:
         if not self._exists(actor):
-            raise ActorGoneError("the agent's data directory was deleted", "create a new instance")
+            raise ActorGoneError("the agent's data directory was deleted", "retry the request")
 
     def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> Route | None:
         container = self._container(actor.name.atespace, member)

@@ -287,7 +287,7 @@ class ControlDriver:
         found = None if reply is None else self._messages.read_actor(reply, actor.name)
         if found is None or not _is_same(actor, found) or found.state is ActorState.DELETING:
             message = "is being deleted" if found and _is_same(actor, found) else "no longer exists"
-            raise ActorGoneError(f"{describe_actor(actor.name)} {message}", "create a new instance")
+            raise ActorGoneError(f"{describe_actor(actor.name)} {message}", "retry the request")
         return reply
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:

@@ -1,4 +1,4 @@
-"""Run the Alembic migrations in the `versions` package."""
+"""Run the Alembic migrations in the `versions` package. Never edit a migration: add another."""
 
 from __future__ import annotations
 
@@ -8,13 +8,19 @@ from alembic import command
 from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
-from sqlalchemy import Connection
+from sqlalchemy import Connection, inspect
 
+from kagent_apply.store import backups
 from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.schema import METADATA
 
 
 def migrate(connection: Connection) -> None:
-    """Upgrade the schema in the current transaction. Raise StoreOpenError if the schema is unknown."""
+    """Upgrade and verify the schema in the current transaction, and make a restored backup safe to serve.
+
+    Raises:
+        StoreOpenError: The schema is newer than this program, or is not what its version says.
+    """
     config = Config(attributes={"connection": connection})
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
@@ -25,5 +31,33 @@ def migrate(connection: Connection) -> None:
             "the store was written by an incompatible version of kagent-apply",
             "upgrade kagent-apply, or point `--store` at another database",
         )
-    if found != set(steps.get_heads()):
+    is_outdated = found != set(steps.get_heads())
+    is_restored = bool(found) and backups.was_restored(connection)
+    if is_outdated:
         command.upgrade(config, "head")
+    if found and (problems := _compare_schema(connection)):
+        raise StoreOpenError(
+            f"the store's schema does not match its version: {'; '.join(problems)}",
+            "restore a complete backup, or point `--store` at an empty database",
+        )
+    if is_restored:
+        backups.close_open_tasks(connection)
+    if is_restored or is_outdated:
+        backups.record_origin(connection)
+
+
+def _compare_schema(connection: Connection) -> list[str]:
+    """Describe the differences that would break queries. An operator's own tables and indexes do not."""
+    inspector, problems = inspect(connection), []
+    for table in METADATA.tables.values():
+        if not inspector.has_table(table.name):
+            problems.append(f"the table `{table.name}` is missing")
+            continue
+        columns = inspector.get_columns(table.name)
+        present = {part["name"] for part in (*columns, *inspector.get_indexes(table.name))}
+        expected = {str(part.name) for part in (*table.columns, *table.indexes)}
+        problems += [f"the table `{table.name}` lacks `{name}`" for name in sorted(expected - present)]
+        for column in columns:
+            if column["name"] not in expected and not column["nullable"] and column["default"] is None:
+                problems.append(f"the table `{table.name}` requires the unknown column `{column['name']}`")
+    return problems

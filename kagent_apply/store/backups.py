@@ -1,0 +1,49 @@
+"""Notice at startup that the database was restored from a backup, and close the tasks that were open in it.
+
+Such a task may have continued after the backup, so continuing it again could repeat a tool call. The table
+`origin` holds a fingerprint of properties that a backup does not preserve. See "Back up and restore" in
+docs/guides/operating.md.
+"""
+
+from __future__ import annotations
+
+import secrets
+from pathlib import Path
+
+from sqlalchemy import Connection, delete, insert, inspect, select, text, update
+
+from kagent_apply.store.schema import INSTANCE, ORIGIN, TASK
+from kagent_apply.store.tasks import Stop
+
+
+def was_restored(connection: Connection) -> bool:
+    """Return whether the database is a copy. Call this before migrating, which changes the fingerprint."""
+    if not inspect(connection).has_table(ORIGIN.name):
+        return False
+    return connection.scalar(select(ORIGIN)) != _read_fingerprint(connection)
+
+
+def close_open_tasks(connection: Connection) -> None:
+    """Have the server end all open tasks as "outcome unknown", and look for idle actors in every instance."""
+    open_tasks = update(TASK).where(TASK.c.ended_at.is_(None))
+    connection.execute(open_tasks.values(stop=Stop.RESTORED.value, holder=None, held_until=0))
+    # An actor that was suspended at the time of the backup may be running now.
+    connection.execute(update(INSTANCE).where(INSTANCE.c.revision_key.is_not(None)).values(active_at=0))
+
+
+def record_origin(connection: Connection) -> None:
+    """Make this database the original, from which later backups differ."""
+    if connection.dialect.name == "sqlite":
+        # Every new backup starts with the same version, so a restored one must not keep it.
+        connection.exec_driver_sql(f"PRAGMA schema_version = {secrets.randbits(30)}")
+    connection.execute(delete(ORIGIN))
+    connection.execute(insert(ORIGIN).values(fingerprint=_read_fingerprint(connection)))
+
+
+def _read_fingerprint(connection: Connection) -> str:
+    if connection.dialect.name == "sqlite":
+        # `.backup` and `VACUUM INTO` change the schema version, and a copied file has another inode.
+        inode = Path(str(connection.engine.url.database)).stat().st_ino
+        return f"{inode}/{connection.scalar(text('PRAGMA schema_version'))}"
+    # Loading a dump writes the row in a new transaction. Restarts, vacuuming and failovers keep both IDs.
+    return str(connection.scalar(text("SELECT concat(tableoid, '/', xmin) FROM alembic_version")))
