@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -132,6 +132,31 @@ def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
             server.stop()
     finally:
         shutil.rmtree(directory)
+
+
+@contextlib.contextmanager
+def pooled(server: PostgreSQL, mode: str) -> Iterator[str]:
+    """Run PgBouncer with its defaults and a `pool_mode`, and yield the URL of a new database behind it."""
+    program = shutil.which("pgbouncer", path="/usr/sbin") or find_program("pgbouncer")
+    port, users, config = free_port(), server.directory / "users", server.directory / "pgbouncer.ini"
+    users.write_text(f'"{USER}" "{PASSWORD}"\n')
+    config.write_text(
+        f"[databases]\n* = host=127.0.0.1 port={server.port}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"
+        f"listen_port = {port}\nunix_socket_dir =\nauth_file = {users}\npool_mode = {mode}\n"
+    )
+    with subprocess.Popen([*_not_as_root(), program, "--quiet", config]) as process:
+        try:
+            while not replace(server, port=port)._is_reachable():
+                assert process.poll() is None
+                time.sleep(0.02)
+            yield server.fresh_database().replace(f":{server.port}/", f":{port}/")
+        finally:
+            process.kill()
+
+
+def run_client(program: str, *arguments: str | Path) -> None:
+    """Run one of PostgreSQL's programs, such as `pg_dump`."""
+    subprocess.run([_binaries() / program, *arguments], check=True)
 
 
 def _init_database(binaries: Path, directory: Path) -> None:

@@ -313,7 +313,7 @@ class Conversations:
     ) -> ListTasksResponse:
         page = ListTasksResponse(page_size=request.page_size or _DEFAULT_PAGE_SIZE)
         instance = scope if isinstance(scope, Instance) else None
-        if instance and request.context_id not in {"", instance.id}:
+        if request.context_id and (instance is None or request.context_id != instance.id):
             return page
         found, page.total_size = self._tasks.page(
             scope.id if isinstance(scope, Instance) else scope,

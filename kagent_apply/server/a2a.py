@@ -156,9 +156,11 @@ class A2AHandlers:
     async def list(self, request: a2a.ListTasksRequest, call: RpcContext) -> a2a.ListTasksResponse:
         """Return a page of the tasks of one conversation, or of all that the caller has with an agent."""
         address = _read_address(call, request.tenant)
-        if isinstance(address, AgentAddress) and not request.context_id:
+        if isinstance(address, AgentAddress):
             caller = await _authorize_agent(call, address, Verb.GET)
-            return await self.conversations.list_tasks(CallerTasks(address, caller.subject), request)
+            # Here the context ID is only a filter, so an unknown one gives an empty page.
+            if not await self.access.find_conversation(call, address, Verb.GET, request.context_id):
+                return await self.conversations.list_tasks(CallerTasks(address, caller.subject), request)
         instance = await self.access.authorize(call, address, Verb.GET, request.context_id)
         return await self.conversations.list_tasks(instance, request)
 

@@ -82,7 +82,12 @@ class ConversationAccess:
         """
         await call.authenticate_async()
         if isinstance(name, AgentAddress):
-            name = await self._find_conversation(call, name, verb, context_id, task_id)
+            if context_id and (violations := list(validate_id("context_id", context_id))):
+                raise invalid_argument(violations)
+            found = await self.find_conversation(call, name, verb, context_id, task_id)
+            if found is None:
+                raise instance_not_found() if context_id else task_not_found()
+            name = found
         caller = call.authorize(verb, name.namespace, name.id)
         if tokens := call.incoming.header_values(SHARE_HEADER):
             await self._check_share(call, ",".join(tokens), name, verb)
@@ -98,22 +103,21 @@ class ConversationAccess:
         """Fail the running requests that use the token of a revoked share. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
-    async def _find_conversation(
-        self, call: RpcContext, agent: AgentAddress, verb: Verb, context_id: str, task_id: str
-    ) -> InstanceName:
-        """Find an instance of `agent`. One that the caller cannot use gets the error of an unknown one."""
+    async def find_conversation(
+        self, call: RpcContext, agent: AgentAddress, verb: Verb, context_id: str, task_id: str = ""
+    ) -> InstanceName | None:
+        """Find an instance of `agent`. Return None if it is unknown, or hidden from the caller."""
         caller = call.authorize(verb, agent.namespace, agent.name)
         if context_id:
-            if violations := list(validate_id("context_id", context_id)):
-                raise invalid_argument(violations)
-            found = await asyncio.to_thread(self._store.instance, InstanceName(agent.namespace, context_id))
+            name = InstanceName(agent.namespace, canonical_uuid(context_id))
+            found = await asyncio.to_thread(self._store.instance, name)
         else:
             found = await asyncio.to_thread(self._store.find_by_task, canonical_uuid(task_id))
         if found and AgentAddress(found.agent.namespace, found.agent.agent_template) == agent:
             share = await self._find_share(",".join(call.incoming.header_values(SHARE_HEADER)))
             if found.creator == caller.subject or (share and share.instance == found.id):
                 return InstanceName(agent.namespace, found.id)
-        raise instance_not_found() if context_id else task_not_found()
+        return None
 
     async def _find_share(self, token: str) -> Share | None:
         digest = share_digest(token)

@@ -70,7 +70,7 @@ class PostgreSQLDatabase:
 
     def write_one(self, work: Work[T]) -> T:
         """Run one statement in autocommit mode, saving the round trips for BEGIN and COMMIT."""
-        with convert_database_errors(writing=True), self.autocommit.connect() as connection:
+        with convert_database_errors(writing=True), self.autocommit.begin() as connection:
             return work(connection)
 
     def close(self) -> None:
@@ -165,6 +165,8 @@ def _describe_error(error: SQLAlchemyError, url: URL) -> str:
     reason = str(error.orig if isinstance(error, DBAPIError) else error)
     for password in filter(None, (url.password, *url.normalized_query.get("password", ()))):
         reason = reason.replace(password, "[redacted]")
+    # In a mistyped URL, the host that cannot be resolved may be the password.
+    reason = reason.replace(f" {url.host!r}", "")
     return " ".join(reason.partition("\n")[0].split())
 
 

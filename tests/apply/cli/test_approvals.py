@@ -12,7 +12,7 @@ from unittest.mock import patch
 import pytest
 from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
 
-from kagent_apply import Client, Settings, serve
+from kagent_apply import Client, Decision, RequestError, Settings, serve
 from kagent_apply.cli.output import Screen
 from kagent_apply.cli.terminal import Terminal
 from kagent_runtime.approvals import ToolCall
@@ -130,3 +130,14 @@ def test_waiting_task_survives_suspend_but_blocks_checkpoints(instance: str) -> 
     assert call("send", instance, "approve").out == "drop=True\n"
     call("send", instance, "drop")
     assert call("delete", instance).status == 0
+
+
+def test_reopened_chat_answers_the_waiting_call(client: Client) -> None:
+    first = client.start("incident-reviewer", request_id="ticket")
+    list(first.stream("refund"))
+    second = client.start("incident-reviewer", request_id="ticket")
+    decisions = [Decision(call, True) for call in second.pending]
+    assert "".join(second.stream(decisions)) == "refund=True"
+    with pytest.raises(RequestError) as late:
+        list(first.stream(decisions))
+    assert (late.value.reason, first.pending) == ("TASK_FINISHED", [])

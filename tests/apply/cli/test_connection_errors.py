@@ -117,6 +117,8 @@ def test_connection_error_causes(authority: trustme.CA, tmp_path: Path) -> None:
         assert list_error(address, *other).endswith(": untrusted certificate")
         assert list_error(address, *invalid).endswith(": invalid TLS files")
         assert list_error(address, *trusted).endswith(": host name mismatch")
+        assert list_error(address, *trusted, "--tls-server-name", "other").endswith(": host name mismatch")
+        assert "(UNIMPLEMENTED)" in list_error(address, *trusted, "--tls-server-name", "localhost")
         assert "(UNIMPLEMENTED)" in list_error(address.replace("127.0.0.1", "localhost"), *trusted)
     with grpc_server(authority, mutual=True) as address:
         assert list_error(address.replace("127.0.0.1", "localhost"), *trusted).endswith(

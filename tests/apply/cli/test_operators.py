@@ -250,14 +250,15 @@ def test_update_rejects_an_unknown_full_agent_name(tmp_path: Path) -> None:
         assert (done.status, "there is no agent named" in done.err) == (2, True)
 
 
-def test_server_with_another_state_directory_leaves_instances_intact(tmp_path: Path) -> None:
+def test_server_with_another_state_directory_continues_the_conversation(tmp_path: Path) -> None:
     store = f"sqlite:///{tmp_path}/store"
     for name in ("first", "second"):
         (tmp_path / name).mkdir()
     with serving(tmp_path / "first", store=store) as first:
         instance = first.create("reviewer")
+        assert first.call("owner", "send", instance, "one").status == 0
     with serving(tmp_path / "second", store=store) as second:
-        assert "another server" in second.call("owner", "suspend", instance).err
+        assert "sandbox was lost" in second.call("owner", "send", instance, "two").err
         assert "READY" in second.call("owner", "get", instance).out
         assert second.call("owner", "delete", instance).status == 0
 

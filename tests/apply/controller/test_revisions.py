@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import yaml
@@ -153,15 +154,18 @@ def test_substrates_own_objects_must_be_ready_and_unchanged(cluster: Cluster, tm
     assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "RevisionInvalid")
 
 
-def test_replicas_that_disagree_do_not_fight(cluster: Cluster, tmp_path: Path) -> None:
+def test_replica_corrects_an_overwritten_status_without_fighting(cluster: Cluster, tmp_path: Path) -> None:
     cluster.apply(objects(edition(1), "reviewer"))
     healthy, cut_off = Replica(cluster, tmp_path / "a"), Replica(cluster, tmp_path / "b")
     cut_off.substrate.default = DriverUnavailableError("no route", "wait")
-    versions = []
-    for replica in (healthy, cut_off) * 4:
-        replica.run()
-        versions.append(cluster.revision("reviewer")["metadata"]["resourceVersion"])
-    assert (len(set(versions[2:])), cluster.reason("reviewer")) == (1, "Ready")
+    reasons = []
+    with patch("kagent_apply.controller.status.time") as clock:
+        for clock.monotonic.return_value in 0, 1, 2, 3, 60, 61:
+            healthy.run()
+            assert cluster.reason("reviewer") == "Ready"
+            cut_off.run()
+            reasons.append(cluster.reason("reviewer"))
+    assert [reason != "Ready" for reason in reasons] == [True, True, False, False, True, False]
 
 
 def test_backend_that_cannot_run_a_revision_says_why(cluster: Cluster, tmp_path: Path) -> None:

@@ -134,6 +134,15 @@ async def test_answer_to_a_forgotten_question_restores_it(h: Harness) -> None:
 
 
 @with_harness
+async def test_denial_of_a_call_that_the_actor_already_ran_has_an_unknown_outcome(h: Harness) -> None:
+    task = await h.ask("ask delete")
+    await (await h.actors[""].start(approval(task), "")).result()  # A restore has erased this answer.
+    await h.gateway.send(h.instance, message("deny", task_id=task.id))
+    assert outcome(await h.wait(task.id)) == "FAILED OUTCOME_UNKNOWN"
+    assert (await h.gateway.describe(h.instance, task.id))["calls"][0]["status"] == "unknown"
+
+
+@with_harness
 async def test_dedicated_agent_cannot_wait_for_input(h: Harness) -> None:
     task = await h.begin("ask delete", path=CHILD)
     assert outcome(await h.wait(task, CHILD)) == "FAILED INPUT_UNAVAILABLE"

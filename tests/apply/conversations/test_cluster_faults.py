@@ -26,6 +26,7 @@ from a2a.types.a2a_pb2 import Task
 from kagent_apply.client import Client
 from kagent_apply.conformance.mcp_server import serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_apply.errors import RequestError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from kagent_runtime.protocol import NOTICES_KEY, SKILL_SERVICE
 from tests.apply.backends.substrate.fake_v1 import V1Control
@@ -36,13 +37,14 @@ from tests.apply.e2e.actors import substrate
 from tests.apply.e2e.client import until
 from tests.apply.e2e.fork_server import ForkServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE, Upstream
+from tests.apply.store.test_backups import back_up, restore
 from tests.ports import free_port
 from tests.running import run, tree
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
-FAULTS = int(os.environ.get("KAGENT_TEST_FAULTS", "12"))
+FAULTS = int(os.environ.get("KAGENT_TEST_FAULTS", "14"))
 SEED = os.environ.get("KAGENT_TEST_SEED", "")
 
 _AGENTS = """---
@@ -113,6 +115,8 @@ class Cluster:
         self, forker: ForkServer, directory: Path, stack: ExitStack, store: str, idle: float, **order: Any
     ) -> None:
         self._forker, self._directory = forker, directory
+        self._store = store or f"sqlite:///{directory}/server/store.sqlite"
+        self._prompts: dict[str, str] = {}
         self._numbers = itertools.count()
         self._during_turn: list[Callable[[], None]] = []
         self.model = stack.enter_context(scripted_model(self._script))
@@ -176,7 +180,7 @@ class Cluster:
 
     def _actors(self) -> list[str]:
         wanted = [f"ai-{self.id}{suffix}" for suffix in self.victims]
-        return [name for _, name in list(self.control.actors) if name.removesuffix("-r") in wanted]
+        return [name for _, name in list(self.control.actors) if name.partition("-r")[0] in wanted]
 
     def _send(self, text: str, task_id: str = "") -> Task:
         return self.client.send(NAMESPACE, self.id, text, task_id=task_id)
@@ -186,6 +190,9 @@ class Cluster:
         lead = self.model.requests[-1]
         helper = next(request for request in reversed(self.model.requests) if not request.tools)
         assert helper.prompt == text
+        revision, edition = self.client.get(NAMESPACE, self.id).prepared_revision, lead.system.split()[0]
+        assert self._prompts.setdefault(revision, edition) == edition, "another revision is running"
+        self.results = lead.texts("tool")
         for request in lead, helper:
             prompts = [prompt for prompt in request.texts("user") if prompt in self.completed]
             assert prompts == self.completed, "a turn was forgotten"
@@ -251,7 +258,36 @@ class Cluster:
         else:
             assert outcome(task) == "FAILED TASK_LOST"
 
+    def before_restore(self, fault: Callable[[], None]) -> None:
+        """Restore a backup in which a call waits, after the call has run and the instance was updated."""
+        self.restore_approval(lambda: (self.update(), fault()))
+        self.message()
+        self.client.update(NAMESPACE, self.id)
+
+    def restore_approval(self, meanwhile: Callable[[], object]) -> None:
+        self.during_approval(lambda: back_up(self._store, self._directory / "backup"))
+        self.completed.pop()
+        meanwhile()
+        self._forker.kill(self._server)
+        restore(self._store, self._directory / "backup")
+        self._server = self._forker.start(**self._order)["pid"]
+        (task,) = self.client.list_tasks(NAMESPACE, self.id, limit=1).tasks
+        with pytest.raises(RequestError, match="FAILED_PRECONDITION"):
+            self._send("approve", task.id)
+        until(lambda: outcome(self.client.get_task(NAMESPACE, self.id, task.id)) == "FAILED OUTCOME_UNKNOWN")
+        calls = self.client.get_turn(NAMESPACE, self.id, task.id)["calls"]
+        assert {call["name"]: call["status"] for call in calls} == {
+            "delete": "unknown",
+            "helper": "completed",
+        }
+
     # Faults
+
+    def delete_actors(self) -> None:
+        with self.control.moving:
+            for actor in self._actors():
+                self.workers.discard(actor)
+                del self.control.actors[NAMESPACE, actor]
 
     def drain(self) -> None:
         with self.control.moving:
@@ -280,7 +316,13 @@ def forker() -> Iterator[ForkServer]:
 
 def run_faults(cluster: Cluster, seed: str, count: int) -> None:
     rng = random.Random(seed)
-    faults = [cluster.drain, cluster.lose_worker, cluster.exit_runtime, cluster.kill_server]
+    faults = [
+        cluster.drain,
+        cluster.lose_worker,
+        cluster.exit_runtime,
+        cluster.kill_server,
+        cluster.delete_actors,
+    ]
     moments = [
         cluster.between_turns,
         cluster.during_turn,
@@ -288,6 +330,7 @@ def run_faults(cluster: Cluster, seed: str, count: int) -> None:
         cluster.after_approval,
         cluster.before_update,
         cluster.after_fork,
+        cluster.before_restore,
     ]
     cluster.message()
     for step in range(count):
@@ -343,3 +386,40 @@ def test_actor_whose_snapshot_does_not_start_is_replaced(forker: ForkServer, tmp
             cluster.message()
         cluster.client.delete(NAMESPACE, cluster.id)
         assert (cluster.control.calls.count("CreateActor"), cluster.control.actors) == (6, {})
+
+
+def test_conversation_outlives_a_reinstalled_substrate(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0)
+        cluster.message()
+        cluster.delete_actors()
+        cluster.control.templates.clear()
+        cluster.control.atespaces.clear()
+        cluster.client.suspend(NAMESPACE, cluster.id)
+        cluster.client.resume(NAMESPACE, cluster.id)
+        assert "files" in str(cluster.message().metadata[NOTICES_KEY])
+        cluster.delete_actors()
+        cluster.fork()
+        assert "files" in str(cluster.message().metadata[NOTICES_KEY])
+
+
+def test_actor_of_someone_else_is_neither_used_nor_deleted(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0)
+        cluster.message()
+        other = cluster.control.actors[NAMESPACE, f"ai-{cluster.id}"]
+        other.metadata.uid = "another-uid"
+        assert NOTICES_KEY in cluster.message().metadata
+        cluster.client.delete(NAMESPACE, cluster.id)
+        assert (list(cluster.control.actors.values()), other.status.state) == (
+            [other],
+            api.ACTOR_STATE_RUNNING,
+        )
+
+
+def test_model_learns_that_a_restored_call_may_have_run(forker: ForkServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(forker, tmp_path, stack, "", idle=0)
+        cluster.restore_approval(cluster.lose_worker)
+        cluster.message()
+        assert "may or may not have taken effect" in str(cluster.results)

@@ -206,7 +206,7 @@ def test_denied_creation_stays_pending_and_can_be_deleted(scene: Scene, caller: 
 
 @pytest.mark.parametrize("verb", ["Suspend", "Resume"])
 @pytest.mark.parametrize("index", [0, 1])
-def test_externally_deleted_actor_is_not_recreated(
+def test_externally_deleted_actor_does_not_fail_the_instance(
     index: int, verb: str, scene: Scene, caller: Client
 ) -> None:
     created = caller.create_ok("coordinator", "first")
@@ -214,13 +214,7 @@ def test_externally_deleted_actor_is_not_recreated(
         caller.act_ok("Suspend", created.id)
     name = actor_names(created.id, 2)[index]
     del scene.control.actors[NAMESPACE, name]
-    refused = caller.act(verb, created.id)
-    assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMissing")
-    assert name not in scene.actors()
-    assert (state(failed := caller.act_ok("Get", created.id)), failed.failure.reason) == (
-        "FAILED",
-        "ActorMissing",
-    )
+    assert state(caller.act_ok(verb, created.id)) == {"Suspend": "SUSPENDED", "Resume": "READY"}[verb]
     caller.act_ok("Delete", created.id)
     assert actors_of(created.id, scene.actors()) == []
 
@@ -228,12 +222,10 @@ def test_externally_deleted_actor_is_not_recreated(
 def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) -> None:
     created = caller.create_ok("coordinator", "first")
     name = actor_names(created.id, 2)[1]
-    scene.control.actors[NAMESPACE, name].metadata.uid = other = "another-uid"
-    refused = caller.act("Suspend", created.id)
-    assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
-    again = caller.act("Delete", created.id)
-    assert (again.code, again.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
-    assert scene.actors()[name].uid == other
+    scene.control.actors[NAMESPACE, name].metadata.uid = "another-uid"
+    other = scene.actors()[name]
+    for verb in "Suspend", "Resume", "Delete":
+        caller.act_ok(verb, created.id)
+        assert scene.actors()[name] == other
     del scene.control.actors[NAMESPACE, name]
-    caller.act_ok("Delete", created.id)
     assert actors_of(created.id, scene.actors()) == []

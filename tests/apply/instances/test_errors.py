@@ -171,7 +171,7 @@ CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
     (with_fault(CREATE, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
     (with_fault(SUSPEND, Fault.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
     (with_fault(SUSPEND, Fault.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
-    (with_fault(DELETE, Fault.NAME_CLASH), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (with_fault(SUSPEND, Fault.NAME_CLASH), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
     (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
     (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
     (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),

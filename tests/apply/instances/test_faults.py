@@ -85,8 +85,7 @@ def _reason(case: Case) -> FailureReason | None:
     if case.call == "create":  # The actor does not exist yet, so only a name clash matters.
         return FailureReason.ACTOR_MISMATCH if case.fault is Fault.NAME_CLASH else None
     if case.operation is Operation.DELETE:
-        others = case.fault in {Fault.REPLACED, Fault.NAME_CLASH} and case.call == "actor"
-        return FailureReason.ACTOR_MISMATCH if others else None
+        return None
     if case.fault is Fault.CRASHED and case.call == "restrict":
         return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
     read = case.call == "actor" or case.fault is Fault.CRASHED
@@ -155,15 +154,7 @@ def _assert_deletable(scenario: Scenario, case: Case, reason: FailureReason) -> 
     assert {name: scenario.driver.actors.get(name) for name in others} == others, (
         "an unrelated Actor was modified"
     )
-    if others:
-        assert deletion is not None
-        assert deletion.reason is FailureReason.ACTOR_MISMATCH
-        for name in others:
-            del scenario.driver.actors[name]
-        assert _try_request(scenario, Operation.DELETE) is None
-    else:
-        assert deletion is None
-    assert not scenario.driver.actors
+    assert (deletion, scenario.driver.actors) == (None, others)
 
 
 def _assert_completes(scenario: Scenario, case: Case, state: State | None) -> None:

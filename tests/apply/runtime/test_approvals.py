@@ -17,6 +17,7 @@ from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_runtime.approvals import Decision, answer_message, pending_calls
 from kagent_runtime.output import serialize_output
+from kagent_runtime.usage import read_usage
 from tests.apply.runtime.actors import Caller, Outcome, running
 
 SCHEMA = {
@@ -219,3 +220,15 @@ def test_model_that_does_not_stream(model: ScriptedModel, server: McpServer, tmp
         assert answer(caller, caller.ask(), "a").text == "Deleting.\n\nDone."
     assert [bool(request.body.get("stream")) for request in model.requests] == [False, False]
     assert tasks_run(server) == ["a"]
+
+
+def test_running_token_totals_are_not_summed(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    body = ""
+    for count in 1, 2, None:
+        choice = {"index": 0, "delta": {"content": "la"}, "finish_reason": None if count else "stop"}
+        usage = count and {"prompt_tokens": 700, "completion_tokens": count, "total_tokens": 700 + count}
+        header = {"id": "1", "object": "chat.completion.chunk", "created": 1, "model": "test"}
+        body += f"data: {json.dumps({**header, 'choices': [choice], 'usage': usage})}\n\n"
+    model.script = lambda _: Raw(200, f"{body}data: [DONE]\n\n", "text/event-stream")
+    with running(environment(model, server), tmp_path) as caller:
+        assert read_usage(caller.ask().task.metadata).payload()["totalTokens"] == 702

@@ -12,7 +12,6 @@ from typing import Any
 
 import jsonschema
 import pytest
-from a2a.types import a2a_pb2
 
 from kagent_apply.conformance.model import Call, Raw, scripted_model
 from kagent_apply.loop import run_on_loop
@@ -302,18 +301,26 @@ def test_session_lasts_across_turns_and_approvals_but_not_into_a_fork(world: Wor
     assert "restarted its session" in json.dumps(world.last.body)
 
 
-@pytest.mark.parametrize("loss", ["expiry", "restart"])
-def test_call_approved_in_a_lost_session_does_not_run(world: World, tmp_path: Path, loss: str) -> None:
+@pytest.mark.parametrize("was_used", [True, False])
+@pytest.mark.parametrize("loss", ["expiry", "restart", "restart and expiry", "sandbox"])
+def test_approved_call_is_refused_only_if_a_used_session_is_gone(
+    world: World, tmp_path: Path, loss: str, was_used: bool
+) -> None:
     with world.run(tmp_path) as actor:
+        earlier = actor.ask("read:select" if was_used else "hello")
         waiting = actor.ask("delete:pods")
-        if loss == "expiry":
+        if "expiry" in loss:
             world.server.sessions.clear()
+        if loss == "expiry":
             outcome = actor.decide(waiting, True)
-    if loss == "restart":
-        with world.run(tmp_path) as actor:
+    if loss != "expiry":
+        with world.run(tmp_path / "empty" if loss == "sandbox" else tmp_path) as actor:
+            for task in earlier, waiting:
+                run_on_loop(actor.restore([event.SerializeToString() for event in task.events]))
             outcome = actor.decide(waiting, True)
-    assert outcome.task.status.state == a2a_pb2.TASK_STATE_COMPLETED
-    assert ("did not run" in outcome.text, world.server.calls) == (True, [])
+    is_refused = was_used and loss != "restart"
+    assert ("did not run" in outcome.text, "pods" in world.server.tasks) == (is_refused, not is_refused)
+    assert len({session for session, _, _ in world.server.calls}) == 1
 
 
 def test_calls_chosen_for_a_lost_session_run_only_if_it_had_no_state(world: World, tmp_path: Path) -> None:

@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
+import hashlib
+import sqlite3
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from a2a.types.a2a_pb2 import ListTasksRequest
+from alembic import command
 from alembic.autogenerate import compare_metadata
+from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
 from sqlalchemy import Connection, create_engine, inspect, text
 from sqlalchemy.types import TypeEngine
 
+from kagent_apply.model.requests import Page
+from kagent_apply.store import migrations
 from kagent_apply.store.interface import StoreOpenError
-from kagent_apply.store.schema import METADATA
-from kagent_apply.store.sql import open_store
-from tests.apply.store.builders import insert_creating, name
+from kagent_apply.store.schema import METADATA, ORIGIN
+from kagent_apply.store.sql import check_store, open_store
+from kagent_runtime.protocol import reply_text
+from tests.apply.conversations.harness import Harness, message, outcome, with_harness
+from tests.apply.store.builders import AGENT, insert_creating, name
 from tests.postgresql import PostgreSQL
 
 
@@ -84,3 +93,60 @@ def test_concurrent_startups_migrate_once(postgresql_server: PostgreSQL) -> None
     assert all(store.instance(name(found)) for store in stores)
     for store in stores:
         store.close()
+
+
+def test_migrations_are_never_edited() -> None:
+    """A database that has run a migration never runs it again. Add a migration, and list it here."""
+    files = Path(migrations.__file__).parent.glob("versions/v*.py")
+    assert {file.name: hashlib.sha256(file.read_bytes()).hexdigest()[:16] for file in files} == {
+        "v0001_initial.py": "6ae93ddb0f7df7bf",
+        "v0002_origin.py": "8e731bfe10f3aeaa",
+    }
+
+
+@pytest.mark.parametrize(
+    ("damage", "problem"),
+    [
+        ("ALTER TABLE instance DROP COLUMN blocked", "`instance` lacks `blocked`"),
+        ("DROP INDEX ix_task_open", "`task` lacks `ix_task_open`"),
+        ("DROP TABLE share", "`share` is missing"),
+        ("ALTER TABLE share RENAME COLUMN creator TO owner", "unknown column `owner`"),
+    ],
+)
+def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: str) -> None:
+    open_store(url).close()
+    with connected(url) as connection:
+        connection.execute(text(damage))
+    with pytest.raises(StoreOpenError, match=problem):
+        open_store(url)
+    with pytest.raises(StoreOpenError, match=problem):
+        check_store(url, tmp_path)
+
+
+def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, tmp_path: Path) -> None:
+    old = f"sqlite:///{tmp_path}/old.db"
+    with closing(sqlite3.connect(tmp_path / "old.db")) as database:
+        database.executescript(Path(__file__).with_name("version_0001.sql").read_text())
+    if url.startswith("sqlite"):
+        url = old
+    else:
+        with connected(old) as source, connected(url) as target:
+            config = Config(attributes={"connection": target})
+            config.set_main_option("script_location", str(Path(migrations.__file__).parent))
+            command.upgrade(config, "0001")
+            for table in METADATA.sorted_tables:
+                if table is not ORIGIN and (rows := source.execute(table.select()).mappings().all()):
+                    target.execute(table.insert(), rows)
+    with closing(open_store(url)) as store:
+        (instance,) = store.instances(AGENT.namespace, None, {}, Page(limit=10, after=""))
+
+    @with_harness
+    async def approve(h: Harness) -> None:
+        h.instance = instance
+        waiting, first = (
+            await h.gateway.list_tasks(instance, ListTasksRequest(include_artifacts=True))
+        ).tasks
+        await h.gateway.send(instance, message("approve", task_id=waiting.id))
+        assert (reply_text(first), outcome(await h.wait(waiting.id))) == ("hello", "COMPLETED")
+
+    approve(url, tmp_path)

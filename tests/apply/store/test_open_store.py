@@ -143,7 +143,7 @@ def test_reports_unreachable_server() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
-        with pytest.raises(StoreOpenError, match="unreachable") as raised:
+        with pytest.raises(StoreOpenError, match="refused") as raised:
             open_store(f"postgresql://ann:{SECRET}@127.0.0.1:{port}/kagent")
     assert SECRET not in f"{raised.value} {raised.value.hint}"
 
@@ -159,8 +159,15 @@ def test_repr_hides_password(postgresql_server: PostgreSQL) -> None:
 
 @pytest.mark.server
 def test_reports_rejected_login(postgresql_server: PostgreSQL) -> None:
-    for url in (postgresql_server.url(password=SECRET), postgresql_server.url("no_such_database")):
-        with pytest.raises(StoreOpenError, match="login") as raised:
+    reasons = {
+        postgresql_server.url(password=SECRET): "password authentication failed",
+        postgresql_server.url("nothing").replace("postgresql:", "postgres:"): '"nothing" does not exist',
+        postgresql_server.url(password=SECRET) + "?sslmode=require": "does not support SSL",
+        postgresql_server.url(password=SECRET) + f"?sslmode={SECRET}": "invalid sslmode",
+        postgresql_server.url(password=f"a@{SECRET}?b"): "unescaped",
+    }
+    for url, reason in reasons.items():
+        with pytest.raises(StoreOpenError, match=reason) as raised:
             open_store(url)
         assert SECRET not in f"{raised.value} {raised.value.hint}"
         assert raised.value.__cause__ is None

@@ -13,9 +13,10 @@ from unittest.mock import patch
 
 import psycopg
 import pytest
+from sqlalchemy import text
 
 from kagent_apply.model.instance import Instance, State
-from kagent_apply.store.interface import StoreError, StoreUnavailableError
+from kagent_apply.store.interface import StoreError, StoreOpenError, StoreUnavailableError
 from kagent_apply.store.postgresql import TimeoutConnection
 from kagent_apply.store.sql import SqlStore, open_store
 from tests import postgresql
@@ -206,3 +207,23 @@ def test_url_can_override_lock_timeout(postgresql_server: PostgreSQL) -> None:
         assert rows
     assert store.replace(found, with_state(found, State.READY), None) is not None
     store.close()
+
+
+@pytest.mark.parametrize("mode", ["session", "transaction"])
+def test_works_through_pgbouncer(postgresql_server: PostgreSQL, mode: str) -> None:
+    with postgresql.pooled(postgresql_server, mode) as url, closing(open_store(url)) as store:
+        with ThreadPoolExecutor(8) as pool:  # Enough repetitions for psycopg to prepare statements.
+            created = list(pool.map(lambda _: insert_ready(store), range(80)))
+        assert [store.instance(name(one)) for one in created] == created
+        for run in store.database.read, store.database.write, store.database.write_one:
+            assert run(lambda connection: connection.scalar(text("SHOW lock_timeout"))) == "10s"
+        with psycopg.connect(url) as other:
+            assert other.execute("SHOW lock_timeout").fetchone() == ("0",)
+
+
+def test_statement_pooling_is_refused(postgresql_server: PostgreSQL) -> None:
+    with (
+        postgresql.pooled(postgresql_server, "statement") as url,
+        pytest.raises(StoreOpenError, match="statement pooling"),
+    ):
+        open_store(url)

@@ -1,0 +1,90 @@
+"""Test that the store tells a restored backup from a restart."""
+
+from __future__ import annotations
+
+import shutil
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import psycopg
+import pytest
+from sqlalchemy import text
+
+from kagent_apply.store.sql import check_store, open_store
+from kagent_apply.store.tasks import NewTask, Status, TaskStore
+from tests.apply.store.builders import LEASE, insert_ready, new_id
+from tests.apply.store.test_migrations import connected
+from tests.postgresql import run_client
+
+
+def back_up(url: str, file: Path) -> None:
+    file.unlink(missing_ok=True)
+    if url.startswith("sqlite"):
+        with (
+            closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as live,
+            closing(sqlite3.connect(file)) as copy,
+        ):
+            live.backup(copy)
+    else:
+        run_client("pg_dump", "--format=custom", "--file", file, url)
+
+
+def restore(url: str, file: Path) -> None:
+    if url.startswith("sqlite"):
+        with (
+            closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as live,
+            closing(sqlite3.connect(file)) as copy,
+        ):
+            copy.backup(live)
+    else:
+        run_client("pg_restore", "--clean", "--single-transaction", "--dbname", url, file)
+
+
+def open_task(url: str) -> None:
+    with closing(open_store(url)) as store:
+        task = NewTask(new_id(), insert_ready(store).id, "", "1", b"", b"", Status(6, 0))
+        TaskStore(store.database).admit(task, LEASE)
+
+
+def stop_after_restart(url: str) -> object:
+    open_store(url).close()
+    with connected(url) as connection:
+        return connection.scalar(text("SELECT stop FROM task ORDER BY key DESC"))
+
+
+def test_each_restore_is_noticed_once(url: str, tmp_path: Path) -> None:
+    for _ in range(2):
+        open_task(url)
+        back_up(url, tmp_path / "backup")
+        check_store(url, tmp_path)
+        if url.startswith("postgresql"):
+            with psycopg.connect(url, autocommit=True) as connection:
+                connection.execute("VACUUM (FULL, FREEZE) alembic_version")
+        assert stop_after_restart(url) is None
+        restore(url, tmp_path / "backup")
+        assert stop_after_restart(url) == "restored"
+
+
+@pytest.mark.parametrize("method", ["backup", "vacuum", "copy"])
+def test_replaced_sqlite_file_is_noticed(tmp_path: Path, method: str) -> None:
+    live = tmp_path / "live"
+    url = f"sqlite:///{live}"
+    for backup in tmp_path / "first", tmp_path / "second":
+        open_task(url)
+        if method == "backup":
+            back_up(url, backup)
+        elif method == "vacuum":
+            with closing(sqlite3.connect(live)) as database:
+                database.execute(f"VACUUM INTO '{backup}'")
+        else:
+            shutil.copy(live, backup)
+        (shutil.move if method == "copy" else shutil.copy)(backup, live)
+        assert stop_after_restart(url) == "restored"
+
+
+def test_operator_can_declare_a_restore(url: str) -> None:
+    open_task(url)
+    with connected(url) as connection:
+        connection.execute(text("DELETE FROM origin"))
+    assert stop_after_restart(url) == "restored"
