@@ -115,7 +115,8 @@ class Client:
             raise ConfigError(
                 "cannot send a token to a remote server without TLS", "set `--tls` or `--tls-ca`"
             )
-        self._token_file, self._share_token_file = token_file, share_token_file
+        self._token_files = ("authorization", "Bearer ", token_file), ("x-share-token", "", share_token_file)
+        self._headers = {"a2a-version": "1.0"}
         self._read_headers()  # Report an unusable file now.
         self._has_connected = False
         options: list[tuple[str, int | str]] = [
@@ -516,7 +517,7 @@ class Client:
         response_type: type[ResponseT],
         deadline: Deadline,
         headers: Sequence[tuple[str, str]],
-    ) -> Iterator[ResponseT]:
+    ) -> Generator[ResponseT, None, None]:
         """Make one gRPC call and yield its responses. Raises `grpc.RpcError`."""
         (service,) = request.DESCRIPTOR.file.services_by_name.values()
         name = request.DESCRIPTOR.name.removesuffix("Request")
@@ -533,12 +534,11 @@ class Client:
 
     def _read_headers(self) -> list[tuple[str, str]]:
         """Return the headers of a call. Tokens are read each time, because projected ones rotate."""
-        headers = [("a2a-version", "1.0")]
-        if self._token_file is not None:
-            headers.append(("authorization", f"Bearer {_read_token(self._token_file)}"))
-        if self._share_token_file is not None:
-            headers.append(("x-share-token", _read_token(self._share_token_file)))
-        return headers
+        for name, prefix, path in self._token_files:
+            # A pipe, as in `--token-file <(kubectl create token ...)`, can be read only once.
+            if path is not None and (name not in self._headers or Path(path).is_file()):
+                self._headers[name] = prefix + _read_token(path)
+        return list(self._headers.items())
 
 
 class Chat:

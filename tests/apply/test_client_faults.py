@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -97,4 +98,12 @@ def test_rotated_token_is_used(service: Service, tmp_path: Path) -> None:
         with pytest.raises(RequestError, match="UNAUTHENTICATED"):
             client.list_revisions()
         token.write_text((service.directory / "owner").read_text())
+        assert client.list_revisions().pairs
+
+
+def test_token_can_come_from_a_pipe(service: Service) -> None:
+    reading, writing = os.pipe()
+    with open(writing, "wb") as pipe:
+        pipe.write((service.directory / "owner").read_bytes())
+    with open(reading, "rb"), Client(f"127.0.0.1:{service.port}", token_file=f"/dev/fd/{reading}") as client:
         assert client.list_revisions().pairs

@@ -349,11 +349,16 @@ def test_partial_checkpoint_is_removed(
     assert history(client, fork(client, save(client, source, reason))) == ["one", "two"]
 
 
-def test_missing_actor_prevents_a_checkpoint(service: Service, client: Client) -> None:
+def test_fork_of_a_missing_actor_catches_up(service: Service, client: Client) -> None:
     source = start(client)
+    client.send(NAMESPACE, source, "one")
     shutil.rmtree(service.files(f"actors/ai-{source}")[0])
-    with rejected("FAILED_PRECONDITION", "ACTOR_UNUSABLE"):
-        save(client, source)
+    checkpoint = save(client, source)
+    forked = fork(client, checkpoint)
+    assert "sandbox was lost" in str(client.send(NAMESPACE, forked, "two").metadata)
+    client.delete(NAMESPACE, forked)
+    client.delete_checkpoint(NAMESPACE, checkpoint)
+    assert (len(service.files("snapshots")), service.files("snapshots/*")) == (1, [])
 
 
 def test_snapshots_are_deleted_later_if_substrate_fails(service: Service, client: Client) -> None:

@@ -15,10 +15,11 @@ from typing import Any
 
 import pytest
 
-from kagent_apply import Client, RequestError, Settings, serve
+from kagent_apply import Client, Settings, serve
 from kagent_apply.cli.views import MarkdownView
 from kagent_runtime.engine import EchoEngine, Turn
 from tests.apply.cli.calling import call
+from tests.apply.cli.test_connection_errors import closed_port
 from tests.docs.console import run_command
 
 
@@ -140,16 +141,17 @@ def test_share_token(client: Client, tmp_path: Path) -> None:
 
 
 def test_broken_stream_yields_each_event_once(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    instance, stream, lengths = _create(), client._stream, count(1)
+    instance, stream, lengths = _create(), client._attempt, count(1)
 
     def break_later_each_time(*arguments: Any) -> Iterator[Any]:
         with closing(stream(*arguments)) as events:
             yield from islice(events, next(lengths))
             if next(events, None):
-                raise RequestError("connection closed", retryable=True)
+                with closed_port() as address, Client(address) as unreachable:
+                    yield from unreachable._attempt(*arguments)
 
     with monkeypatch.context() as patch:
-        patch.setattr(client, "_stream", break_later_each_time)
+        patch.setattr(client, "_attempt", break_later_each_time)
         events = list(client.stream("red", instance, "hello", message_id="1"))
     assert events == list(client.stream("red", instance, "hello", message_id="1"))
     task = client.send("red", instance, "hello", message_id="1")

@@ -6,6 +6,7 @@ import errno
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -93,13 +94,13 @@ def test_database_outage_is_unavailable_and_recovers(tmp_path: Path) -> None:
             for error in (
                 _refusal(lambda: client.get(*instance)),
                 _refusal(lambda: client.suspend(*instance)),
-                _refusal(lambda: client.send(*instance, "hello")),
             ):
                 assert (error.code, error.reason) == ("UNAVAILABLE", "STORE_UNAVAILABLE")
             assert "a call to the store failed" in server.log_text
 
-            database.start()
-            assert "hello" in reply_text(client.send(*instance, "hello"))
+            with patch("kagent_apply.client.time") as clock:  # The database returns before the first retry.
+                clock.sleep.side_effect = lambda _: database.start()
+                assert "hello" in reply_text(client.send(*instance, "hello"))
 
         store = open_store(url)
         full = "DO $$ BEGIN RAISE disk_full; END $$"

@@ -260,14 +260,15 @@ class Cluster:
 
     def before_restore(self, fault: Callable[[], None]) -> None:
         """Restore a backup in which a call waits, after the call has run and the instance was updated."""
-        self.restore_approval(lambda: (self.update(), fault()))
+        self.restore_approval(self.update, fault)
         self.message()
         self.client.update(NAMESPACE, self.id)
 
-    def restore_approval(self, meanwhile: Callable[[], object]) -> None:
+    def restore_approval(self, *meanwhile: Callable[[], None]) -> None:
         self.during_approval(lambda: back_up(self._store, self._directory / "backup"))
         self.completed.pop()
-        meanwhile()
+        for event in meanwhile:
+            event()
         self._forker.kill(self._server)
         restore(self._store, self._directory / "backup")
         self._server = self._forker.start(**self._order)["pid"]

@@ -234,7 +234,8 @@ def test_second_worker_sees_first_workers_result(status: str) -> None:
     ended = finish(claimed, claimed)
     assert isinstance(ended, LifecycleStatus)
     assert finish(ended, claimed) is ended
-    assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
+    if claimed.operation is not Operation.DELETE:  # A deletion never fails.
+        assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
     failed = fail(claimed, claimed, MISMATCH)
     assert isinstance(failed, LifecycleStatus)
     assert _outcome_name(cast("Rejected", finish(failed, claimed))) == "ABORTED"
@@ -245,7 +246,8 @@ def test_stale_worker_cannot_end_later_operation(status: str) -> None:
     claimed = IN_PROGRESS[status]
     later = replace(claimed, claim=claimed.claim + 2)
     assert all(isinstance(step(later, claimed), Rejected) for step in (issue, finish))
-    assert isinstance(fail(later, claimed, MISMATCH), Rejected)
+    if claimed.operation is not Operation.DELETE:  # A deletion never fails.
+        assert isinstance(fail(later, claimed, MISMATCH), Rejected)
     assert abandon(later, claimed) is later
 
 

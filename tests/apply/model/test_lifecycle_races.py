@@ -170,6 +170,8 @@ class LifecycleMachine(RuleBasedStateMachine):
     @rule(data=st.data())
     def try_fail(self, data: st.DataObject) -> None:
         current_status, claim_status, work, _ = self._worker(data)
+        if not FAILURE_REASONS[work.operation]:
+            return
         reason = data.draw(st.sampled_from(sorted(FAILURE_REASONS[work.operation])))
         stored = fail(current_status, claim_status, Failure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)

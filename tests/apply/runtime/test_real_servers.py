@@ -98,3 +98,11 @@ def test_agent_uses_three_real_servers(servers: list[dict[str, Any]], tmp_path: 
             outcome = actor.ask(str(number))
             assert (outcome.failure.reason, outcome.notices) == ("", [])
             assert expected in outcome.text
+
+
+def test_session_outlives_the_runtime(servers: list[dict[str, Any]], tmp_path: Path) -> None:
+    with open_world() as world:
+        world.provider.script = lambda prompt: prompt.results or Call("toggle-simulated-logging")
+        for expected in "Started", "Stopped", "Started":
+            with world.run(tmp_path, http_tools=servers) as actor:
+                assert expected in actor.reply()

@@ -141,7 +141,7 @@ def test_stalled_reader_is_not_buffered_and_does_not_block_drain(
     monkeypatch.setattr(ConversationAccess, "authorize", AsyncMock())
     with serving(fakes, conversations=Mock(follow=follow)) as (server, _):
         addresses = Mock(address=f"127.0.0.1:{server.port}", http_url=server.http_url)
-        stream = Caller(addresses, binding, "").stream("SubscribeToTask", id="task")
+        stream = Caller(addresses, binding, "shop/clerk").stream("SubscribeToTask", id="task")
         next(stream)
         assert not server.drain(0.2)
         assert fakes.records.wait(1).status == "UNAVAILABLE"
@@ -179,7 +179,7 @@ def test_card_has_only_reachable_addresses(
     settings = Settings(listen="0.0.0.0:1", **values)
     rendered = AgentCard(supported_interfaces=[{"url": "http://actor"}])
     endpoint = PublicEndpoint(settings, 1, f"https://{settings.http_listen}")
-    card = endpoint.card(rendered, Mock(id="7", agent=Mock(namespace="shop")))
+    card = endpoint.card(rendered, Mock(namespace="shop"), "7")
     assert {interface.url for interface in card.supported_interfaces} == urls
 
 

@@ -123,7 +123,7 @@ def test_reports_all_errors_at_once() -> None:
     )
 
 
-@pytest.mark.parametrize("url", ["postgres://u:secret@h/d", "mysql://u:secret@h/d", "secret"])
+@pytest.mark.parametrize("url", ["postgre://u:secret@h/d", "mysql://u:secret@h/d", "secret"])
 def test_error_hides_store_url(url: str) -> None:
     (expected,) = load_errors({"store": url})
     assert expected.startswith("`--store`")

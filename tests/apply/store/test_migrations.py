@@ -136,7 +136,7 @@ def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, t
             command.upgrade(config, "0001")
             for table in METADATA.sorted_tables:
                 if table is not ORIGIN and (rows := source.execute(table.select()).mappings().all()):
-                    target.execute(table.insert(), rows)
+                    target.execute(table.insert(), [dict(row) for row in rows])
     with closing(open_store(url)) as store:
         (instance,) = store.instances(AGENT.namespace, None, {}, Page(limit=10, after=""))
 
