@@ -46,6 +46,7 @@ _INTERRUPTED: Final = Failure(
     "check which tool calls took effect, then send the message again",
 )
 _LAST_TASK: Final = "last-task"
+_RESTORED_CONVERSATION: Final = "restored"
 _AHEAD_OF_HISTORY: Final = (
     "the agent remembers turns that are missing from the history, probably because the database was restored"
     " from a backup; start a new conversation if they must not affect its replies"
@@ -272,7 +273,6 @@ class Actor:
         self.card = card
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
-        self._restored_conversation: str | None = None
 
     async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
@@ -332,7 +332,7 @@ class Actor:
                     write_durably(used, b"")
             write_durably(self._path(task_id), b"".join(map(_encode, events)))
             write_durably(self.directory / _LAST_TASK, task_id.encode())
-            self._restored_conversation = events[0].task.context_id
+            write_durably(self.directory / _RESTORED_CONVERSATION, events[0].task.context_id.encode())
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
         """Return the event log of a current or past task, or None if this actor has no record of the task.
@@ -375,9 +375,10 @@ class Actor:
         ssl.RAND_add(os.urandom(32), 32)
         self._run = _Run(self, log, message, token, decisions)
         # Turns of another conversation were not lost. This one branched from it, as `/retry` does.
-        if self._restored_conversation == self._run.turn.conversation:
+        restored = self.directory / _RESTORED_CONVERSATION
+        if restored.exists() and restored.read_text() == self._run.turn.conversation:
             self._run.turn.notify(_RESTORED)
-        self._restored_conversation = None
+        restored.unlink(missing_ok=True)
         return self._run.turn
 
     def _is_ahead_of(self, previous: str | None) -> bool:

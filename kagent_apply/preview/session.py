@@ -17,20 +17,24 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pydantic import BaseModel, ValidationError
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.backends.backend import Endpoint
+from kagent_apply.backends.container import read_container
+from kagent_apply.backends.local.processes import preloading
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_apply.model.instance import InstanceName, PreparedRevision
 from kagent_apply.revisions.preview import Preview
-from kagent_apply.server.app import RunningServer, serve
 from kagent_apply.server.telemetry.logs import logging_to
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_runtime.protocol import TERMINAL_STATES, WAITING_STATES
+
+if TYPE_CHECKING:
+    from kagent_apply.server.app import RunningServer
 
 KEPT_CONVERSATIONS: Final = 20
 """How many conversations are kept for each project."""
@@ -117,7 +121,9 @@ def open_session(
     """
     directory, agent = conversation.directory, revision.agent
     preview = Preview(revision)
-    with ExitStack() as stack:
+    with preloading(read_container(revision.members[0].manifest), os.environ), ExitStack() as stack:
+        from kagent_apply.server.app import serve  # Imported while the supervisor imports the runtime.
+
         try:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             stack.enter_context(_lock(directory))

@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 import uuid
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
@@ -74,15 +74,13 @@ class _Process:
         _LOGGER.warning("an agent's process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
-def _launch_supervisor(
-    inherited: Mapping[str, str], *files: int
-) -> tuple[socket.socket, subprocess.Popen[bytes]]:
-    """Start a supervisor that inherits the descriptors `files`. Return its socket and process."""
+def _launch_supervisor(inherited: Mapping[str, str]) -> tuple[socket.socket, subprocess.Popen[bytes]]:
+    """Start a supervisor. Return its socket and process."""
     link, child_end = socket.socketpair()
     with child_end:
         return link, subprocess.Popen(  # noqa: S603 - fixed command line
             [sys.executable, "-P", "-m", "kagent_apply.backends.local.supervisor", str(child_end.fileno())],
-            pass_fds=(child_end.fileno(), *files),
+            pass_fds=(child_end.fileno(),),
             env=inherit_variables(inherited),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
@@ -119,19 +117,24 @@ class StdioProcess:
 
 
 class _Supervisor:
-    """Starts the supervisor process, sends it requests, and records each actor exit that it reports.
+    """Starts the supervisor process, sends it requests, and records each actor exit that it reports."""
 
-    The supervisor holds the state directory's `lock`, so a new server waits until all actors have exited.
-    """
-
-    def __init__(self, lock: int, inherited: Mapping[str, str]) -> None:
-        self._link, self._process = _launch_supervisor(inherited, lock)
+    def __init__(self, inherited: Mapping[str, str]) -> None:
+        self._link, self._process = _launch_supervisor(inherited)
         self.is_alive = True
         self._is_closing = False
         self._sending = threading.Lock()
         self._running: dict[str, _Process] = {}
         self._reader = threading.Thread(target=self._listen, name="supervisor", daemon=True)
         self._reader.start()
+
+    def hold(self, lock: int) -> None:
+        """Share the state directory's lock, so that a new server waits until all actors have exited."""
+        self._send({"hold": True}, lock)
+
+    def preload(self, outline: str) -> None:
+        """Ask the supervisor to import the modules of an agent that will start later."""
+        self._send({"preload": outline})
 
     def start(self, process: _Process, preload: str, **launch: Any) -> None:
         """Ask the supervisor to start a process. See the `supervisor` module for the options."""
@@ -177,6 +180,25 @@ class _Supervisor:
             if not (process.is_stopping or self._is_closing):
                 process.report_crash(cause)
             process.ended.set()
+
+
+_SPARE_SUPERVISORS: Final[list[_Supervisor]] = []
+
+
+@contextlib.contextmanager
+def preloading(container: Container, inherited: Mapping[str, str]) -> Iterator[None]:
+    """Import an agent's runtime in a supervisor, for a server that starts in the `with` block.
+
+    Importing the runtime takes about as long as importing the server, so doing both at once saves time.
+    """
+    if sys.platform == "linux":  # Elsewhere, actors do not inherit the supervisor's modules.
+        _SPARE_SUPERVISORS.append(supervisor := _Supervisor(inherited))
+        supervisor.preload(outline_config(container.environment))
+    try:
+        yield
+    finally:
+        if _SPARE_SUPERVISORS:
+            _SPARE_SUPERVISORS.pop().close()
 
 
 class ProcessRunner:
@@ -264,7 +286,10 @@ class ProcessRunner:
         with self._guard:
             self._check_open()
             if self._supervisor is None or not self._supervisor.is_alive:
-                self._supervisor = _Supervisor(self._directories.lock, self._inherited)
+                self._supervisor = (
+                    _SPARE_SUPERVISORS.pop() if _SPARE_SUPERVISORS else _Supervisor(self._inherited)
+                )
+                self._supervisor.hold(self._directories.lock)
             supervisor = self._supervisor
             taken = {
                 port

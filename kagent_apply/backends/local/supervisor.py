@@ -4,6 +4,8 @@
 
 - `{"start": RUN, "log": PATH, "preload": OUTLINE}`, with a socket attached
 - `{"stop": RUN, "grace": SECONDS}`
+- `{"preload": OUTLINE}`, to prepare for a later start
+- `{"hold": true}`, with the descriptor of the directory lock attached
 
 To start a process, the supervisor forks. The child reads a line with `{"command", "environment", "data"}`
 from the attached socket. With `"stdio": true` in that line, the rest of the stream is its stdin and stdout.
@@ -14,7 +16,7 @@ command. That saves most of the startup time. Only the child reads the actor's e
 supervisor's memory would be copied into every later fork.
 
 When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
-all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
+all processes and exits. It holds the directory lock, so a new server cannot start until the old actors are
 gone.
 
 The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
@@ -333,6 +335,10 @@ class Supervisor:
     def _handle_request(self, request: dict[str, Any]) -> None:
         if "start" in request:
             self._start(request)
+        elif "preload" in request:
+            _preload(request["preload"])
+        elif "hold" in request:
+            self._sockets.popleft()  # The descriptor stays open until this process exits.
         elif running := self._running.get(request["stop"]):
             running.stop(request["grace"])
 

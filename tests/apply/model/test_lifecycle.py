@@ -234,8 +234,9 @@ def test_second_worker_sees_first_workers_result(status: str) -> None:
     ended = finish(claimed, claimed)
     assert isinstance(ended, LifecycleStatus)
     assert finish(ended, claimed) is ended
-    if claimed.operation is not Operation.DELETE:  # A deletion never fails.
-        assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
+    if claimed.operation is Operation.DELETE:  # A deletion never fails.
+        return
+    assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
     failed = fail(claimed, claimed, MISMATCH)
     assert isinstance(failed, LifecycleStatus)
     assert _outcome_name(cast("Rejected", finish(failed, claimed))) == "ABORTED"
