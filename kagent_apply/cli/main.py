@@ -90,8 +90,7 @@ completion = completion_command("kagent-apply")
 def program() -> None:
     """Develop and test agents, and run instances of them.
 
-    You can shorten an ID to its first or last characters. If an agent has only one instance, you can use the
-    agent's name as the ID.
+    You can shorten an ID to its first or last characters. An agent's name selects its only instance.
 
     \b
     Exit codes:

@@ -85,9 +85,7 @@ _OPTIONS: Final = add_options(
     _connection("--tls-ca", type=FILE, help="CA bundle for verifying the server. Enables TLS."),
     _connection("--tls-cert", type=FILE, help="Client certificate for mutual TLS."),
     _connection("--tls-key", type=FILE, help="Private key for --tls-cert."),
-    _connection(
-        "--tls-server-name", metavar="NAME", help="Name to verify in the server's certificate. Enables TLS."
-    ),
+    _connection("--tls-server-name", metavar="NAME", help="Certificate name to verify."),
     _connection(
         "--timeout",
         type=_Seconds(0.001, 86_400),

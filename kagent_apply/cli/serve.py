@@ -95,7 +95,7 @@ def command(config: Path | None, local: LocalFlags, **flags: Any) -> None:
 def doctor(config: Path | None, local: LocalFlags, **flags: Any) -> None:
     """Check everything that `serve` needs, and say how to fix each failure.
 
-    Pass the same options as to `serve`. Nothing is changed. The exit code is 1 if a check fails.
+    Pass the options of `serve`. Nothing is changed. The exit code is 1 if a check fails.
     """
     from kagent_apply.server.doctor import run_checks
 
