@@ -62,11 +62,11 @@ def _open_terminal(context: ClientContext, instance: str) -> Terminal:
 def send(context: ClientContext, instance_id: str, text: str, message_id: str | None) -> None:
     """Send a message to an instance and print the reply.
 
-    If TEXT is `-`, the message is read from stdin. Ctrl-C cancels the task, and so does a pipe that closes
-    early, as with `| head`. The exit code is 1 if the task fails or is left waiting for input.
+    If TEXT is `-`, it is read from stdin. Ctrl-C or a closed pipe cancels the task.
+    The exit code is 1 if the task fails or waits for input.
 
     If a task is waiting, TEXT answers it. For tool calls that need approval, send `approve`, `deny [REASON]`,
-    or `approve CALL...` to approve only the calls with those IDs.
+    or `approve CALL...` to approve only those.
     """
     converse(_open_terminal(context, instance_id), text, message_id)
 
@@ -93,7 +93,7 @@ def chat(context: ClientContext, instance_id: str) -> None:
 
 @client_command("tasks")
 @instance_argument
-@click.option("--cancel", is_flag=True, help="Before listing, cancel the running or waiting task.")
+@click.option("--cancel", is_flag=True, help="First cancel the running or waiting task.")
 @limit_option
 @_share_option
 def tasks(context: ClientContext, instance_id: str, cancel: bool, limit: int) -> None:
