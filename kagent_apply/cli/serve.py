@@ -95,7 +95,7 @@ def command(config: Path | None, local: LocalFlags, **flags: Any) -> None:
 def doctor(config: Path | None, local: LocalFlags, **flags: Any) -> None:
     """Check everything that `serve` needs, and say how to fix each failure.
 
-    Pass the same options as to `serve`. Nothing is changed. The exit code is 1 if a check fails.
+    Pass the options of `serve`. Nothing is changed. The exit code is 1 if a check fails.
     """
     from kagent_apply.server.doctor import run_checks
 
@@ -124,7 +124,7 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
             open_replacements(mcp) as servers,
             serve(settings, on_start=signals.mark_serving, mcp_servers=servers) as server,
         ):
-            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/ID", server.http_url)
+            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME", server.http_url)
             _LOGGER.info("ready on %s", server.address)
             while (number := signals.next()) == signal.SIGHUP:
                 if had_terminal and not sys.stderr.isatty():
@@ -209,6 +209,6 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
 
 
 def _describe_store(settings: Settings, directory: Path) -> str:
-    if settings.store.startswith("postgresql:"):
+    if settings.store.startswith("postgres"):
         return "PostgreSQL"
     return settings.store or f"{directory}/store.sqlite"
