@@ -165,8 +165,9 @@ def _group_by_cause(gains: Sequence[_Gain], base: Sequence[Profile]) -> Iterator
         steps += sorted((guard.step for guard in gain.grant.guards if guard.step.document), key=str)
         edited = [step for step in steps if _is_edited(step, base)]
         cause = (edited or steps or [Step("")])[0]
-        # If nothing on the path was edited, the cause is shared, as a flag of the server is.
-        key = (cause.document or cause.place) if edited else gain.grant.subject
+        # All objects of a downloaded chart start at its release. If nothing on the path was edited, the cause
+        # is shared, as a flag of the server is.
+        key = cause._replace(field=()).position if edited else gain.grant.subject
         groups.setdefault(key, (cause, []))[1].append(gain)
     return iter(groups.values())
 
