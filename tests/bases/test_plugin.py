@@ -97,7 +97,7 @@ def steps() -> list[str]:
 
 def test_stages_use_the_configurable_base_images(steps: list[str]) -> None:
     bases = [line.split()[1] for line in steps if line.startswith("FROM")]
-    assert set(bases) == {"${KUSTOMIZE_IMAGE}", "${PYTHON_IMAGE}"}
+    assert set(bases) == {"${HELM_IMAGE}", "${KUSTOMIZE_IMAGE}", "${PYTHON_IMAGE}"}
     assert steps[0].startswith("ARG PYTHON_IMAGE=")
 
 
