@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
@@ -134,6 +135,14 @@ def _read_pem(path: Path) -> bytes:
 
     The format is checked here because gRPC only logs an invalid file and raises no error.
     """
+    # Without the gates, the API server accepts our Deployment but drops the sources of this volume.
+    if "KUBERNETES_SERVICE_HOST" in os.environ and not os.path.exists(path):  # noqa: PTH110
+        raise DriverRejectedError(
+            f"cannot read `{path}`: the Pod has no such file",
+            "check the volume; pod certificates need the feature gates PodCertificateRequest,"
+            " ClusterTrustBundle and ClusterTrustBundleProjection on the API server and the kubelets."
+            " Enable them and apply the Deployment again, or see docs/guides/trial.md",
+        )
     content = _read_file(path)
     if len(content) > _MAX_FILE_BYTES or b"-----BEGIN " not in content:
         raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
