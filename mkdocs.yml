@@ -55,6 +55,7 @@ nav:
 - Deploy:
   - guides/getting-started.md
   - guides/local-backend.md
+  - guides/trial.md
   - guides/gitops.md
   - guides/environments.md
   - guides/branches.md
