@@ -18,7 +18,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # .ci/install puts kube-apiserver, etcd, kustomize and helm here.
 export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
-.PHONY: help demo test lint test-integration upstream-crds docs generate golden bench lock proto clean
+.PHONY: help demo test lint test-integration test-pods upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
@@ -53,6 +53,9 @@ test: .venv/.ready ## Run the tests that need only Python packages and git
 
 test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes; TESTS=PATH selects some
 	$(PYTEST) -n $(WORKERS) -m "process or server or oracle or slow" $(TESTS)
+
+test-pods: .venv/.ready ## Build the images and test the manifests in Pods, on kind or a node from packages
+	tests/pods/run.sh
 
 upstream-crds: ## Download the upstream CRDs that the integration tests compare with
 	$(PYTHON) -m scripts.upstream_crds

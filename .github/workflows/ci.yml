@@ -72,3 +72,15 @@ jobs:
     - run: make upstream-crds
     # The few tests that need root are skipped here.
     - run: make ${{ matrix.targets }} TESTS=${{ matrix.tests }}
+
+  pods: # This job has never been run. The runner comes with Docker and kind.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with:
+        persist-credentials: false
+    - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+      with:
+        python-version: "3.11"
+    - run: make test-pods

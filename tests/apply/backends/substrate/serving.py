@@ -63,12 +63,14 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
 
 
 @contextlib.contextmanager
-def serve(control: FakeControl, credentials: Any = None, port: int = 0) -> Iterator[tuple[Served, int]]:
-    """Serve on a loopback port, by default a free one."""
+def serve(
+    control: FakeControl, credentials: Any = None, port: int = 0, host: str = "127.0.0.1"
+) -> Iterator[tuple[Served, int]]:
+    """Serve on a port, by default a free one on the loopback address."""
     served = Served(control)
     with ThreadPoolExecutor(8) as threads:
         server = grpc.server(threads, handlers=[served])
-        place = f"127.0.0.1:{port}"
+        place = f"{host}:{port}"
         port = server.add_secure_port(place, credentials) if credentials else server.add_insecure_port(place)
         server.start()
         try:

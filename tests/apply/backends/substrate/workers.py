@@ -50,7 +50,12 @@ class Workers(Sandboxes):
 
 
 @contextmanager
-def serve_router(control: V1Control, directory: Path, engine: str | None = None) -> Iterator[str]:
+def serve_router(
+    control: V1Control,
+    directory: Path,
+    engine: str | None = None,
+    secure_port: tuple[str, grpc.ServerCredentials] | None = None,
+) -> Iterator[str]:
     """Run the actors in this process, and yield the value for `--substrate-router`."""
     workers = control.sandboxes = Workers(directory)
     started: dict[str, Actor] = {}
@@ -66,6 +71,8 @@ def serve_router(control: V1Control, directory: Path, engine: str | None = None)
     async def start() -> tuple[grpc.aio.Server, int]:
         server = create_server(resolve)
         port = server.add_insecure_port("127.0.0.1:0")
+        if secure_port:
+            server.add_secure_port(*secure_port)
         await server.start()
         return server, port
 

@@ -1,0 +1,66 @@
+"""The commands of the trial guide work as written. run.sh has built and loaded the image."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.docs.markdown import code_blocks, read_page, sections
+from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, shell
+from tests.support import REPOSITORY
+
+_DEPLOYMENT = "deployment/kagent-apply -n agent-team"
+
+
+def _commands(title: str) -> list[str]:
+    return [block.text for block in code_blocks(sections(read_page("docs/guides/trial.md"), 2)[title])]
+
+
+def _listening_hosts() -> set[str]:
+    """Return the addresses on which the Pod listens, in the notation of /proc/net/tcp."""
+    table = shell(f"kubectl exec {_DEPLOYMENT} -- sh -c 'cat /proc/net/tcp*'")
+    rows = [line.split() for line in table.splitlines()]
+    return {row[1].partition(":")[0] for row in rows if row[3] == "0A"}
+
+
+def _redirect_openai(authority: str) -> None:
+    apply(core_object("ConfigMap", "agent-team", "ca", data={"ca.crt": authority}))
+    container = {
+        "name": "kagent-apply",
+        "env": [{"name": "SSL_CERT_FILE", "value": "/ca/ca.crt"}],
+        "volumeMounts": [{"name": "ca", "mountPath": "/ca"}],
+    }
+    volume = {"name": "ca", "configMap": {"name": "ca"}}
+    pod = {"hostAliases": HOST_ALIASES, "containers": [container], "volumes": [volume]}
+    shell(f"kubectl patch {_DEPLOYMENT} --patch '{json.dumps({'spec': {'template': {'spec': pod}}})}'")
+    shell(f"kubectl rollout status {_DEPLOYMENT}")
+
+
+@pytest.mark.usefixtures("fakes")
+def test_guide(credentials: dict[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("kustomize", "examples"):
+        (tmp_path / name).symlink_to(REPOSITORY / name)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("OPENAI_API_KEY", "trial-key")
+    forward, talk = _commands("Talk to the agent")
+    shell("kubectl delete namespace agent-team --ignore-not-found")  # Other tests use it too.
+
+    shell(_commands("Deploy")[0])
+    assert "not a sandbox" in shell(f"kubectl logs {_DEPLOYMENT}")
+    with forward_port(forward):
+        assert shell(talk).splitlines()[-1] == "Hello"
+        assert "UNAUTHENTICATED" in shell("! kagent-apply revisions 2>&1")
+        assert "UNAUTHENTICATED" in shell("echo wrong > wrong; ! kagent-apply list --token-file wrong 2>&1")
+
+    _redirect_openai(credentials["ca.crt"])
+    shell(_commands("Use a model")[0])
+    with forward_port(forward):
+        assert shell(talk).splitlines()[-1] == "Bearer trial-key: Hello"
+    # Neither the server nor the agent's process listens on anything but 127.0.0.1.
+    assert {host[-8:] for host in _listening_hosts()} == {"0100007F"}
+
+    empty_token = "env KAGENT_APPLY_TOKEN_FILE=/dev/null sh /etc/kagent-apply/settings/start.sh"
+    assert "tokens.yaml" in shell(f"! kubectl exec {_DEPLOYMENT} -- {empty_token} 2>&1")
+    shell(_commands("Clean up")[0])
