@@ -47,7 +47,9 @@ def pytest_exception_interact(report: pytest.TestReport) -> None:
     """Add the cluster's state to a failure, because the cluster is deleted afterwards."""
     if "PODS_KUBECONFIG" not in os.environ:
         return
-    report.sections.append(("cluster", shell("kubectl get pods -A; kubectl events -A --types Warning")))
+    report.sections.append(
+        ("cluster", shell("kubectl get pods -A; kubectl events -A --types Warning | sed /ClusterDNS/d"))
+    )
     for pod in get("pods -A --field-selector metadata.namespace!=kube-system")["items"]:
         name = "{name} -n {namespace}".format(**pod["metadata"])
         report.sections.append((name, shell(f"kubectl logs {name} --all-containers --tail 20 || true")))

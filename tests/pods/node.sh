@@ -11,7 +11,7 @@ mkdir -p "$WORK/lib/tmp"
 mount --bind "$WORK/lib" /var/lib
 for directory in /run /var/log /dev/shm; do mount -t tmpfs tmpfs $directory; done
 mount -o remount,bind,ro /
-export TMPDIR=/var/lib/tmp HOME=/var/lib/tmp
+export TMPDIR=/var/lib/tmp HOME=/var/lib/tmp PYTHONPYCACHEPREFIX=/var/lib/pycache HYPOTHESIS_STORAGE_DIRECTORY=/var/lib/tmp
 pushd "$WORK" >/dev/null
 
 # Cgroups: the node sees only its own.
