@@ -78,6 +78,7 @@ def restricted_pod(name: str, volumes: dict[str, Any], **container: Any) -> dict
     container.setdefault("image", f"kagent-{name}:trial")
     container |= {
         "name": name,
+        "resources": {"requests": {"cpu": "100m"}},  # Without this, a starting replica starves the Pod.
         "volumeMounts": [],
         "securityContext": {
             "readOnlyRootFilesystem": True,

@@ -96,7 +96,7 @@ class Conversation:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._instance = json.loads(_call("create assistant -o json"))["id"]
+        self._instance = json.loads(_call("create assistant -o json"))["agentInstance"]["id"]
         self._messages: list[str] = []
 
     def next_message(self) -> str:
