@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import ssl
 import time
@@ -30,6 +31,7 @@ def main() -> None:
     mutual_tls = grpc.ssl_server_credentials([(bundle, bundle)], authority, require_client_auth=True)
     https = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     https.load_cert_chain("/tls/tls.key")
+    os.environ["OPENAI_API_KEY"] = "actor-key"  # The actors run in this process.
     control = V1Control()
     with (
         serve(control, mutual_tls, 8443, "0.0.0.0"),

@@ -106,7 +106,7 @@ class Conversation:
         message = self.next_message()
         self._messages.append(message)
         reply = _call(f"send {self._instance} {message}")
-        assert reply.split() == ["Bearer", "kagent-credential-injected:", *self._messages]
+        assert reply.split() == ["Bearer", "actor-key:", *self._messages]
         assert _model_calls(message) == 1
 
 
