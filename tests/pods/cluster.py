@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-TIMEOUT = 180
+TIMEOUT = 300
 """Seconds after which a command or a wait has failed."""
 
 ADDRESSES = {

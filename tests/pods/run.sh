@@ -30,10 +30,10 @@ run_on_kind() {
   "${pytest[@]}"
 }
 
-# Run a command in the cgroups of this run. The kernel ends its processes and mounts together with it.
+# Run a command in $CGROUPS. The kernel ends its processes and mounts together with it.
 isolate() {
   (
-    for cgroup in "${cgroups[@]}"; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done
+    for cgroup in $CGROUPS; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done
     exec setpriv --pdeathsig KILL unshare --mount-proc --pid --kill-child "$@"
   ) &
   wait $!
@@ -71,7 +71,8 @@ run_on_packages() {
     cgroups+=("$parent/$name")
     [ "$controller" != cpuset ] || cp "$parent"/cpuset.{cpus,mems} "$parent/$name"
   done </proc/$$/cgroup
-  isolate tests/pods/images.sh buildah docker.io/library
+  # In a CPU cgroup, the parallel builds would together get the share of one process.
+  CGROUPS=$(printf '%s\n' "${cgroups[@]}" | grep /pids/) isolate tests/pods/images.sh buildah docker.io/library
   echo "Built the images after $SECONDS s"
   CGROUPS=${cgroups[*]} isolate --net --uts --ipc --cgroup tests/pods/node.sh "${pytest[@]}"
 }
