@@ -13,7 +13,9 @@ buildah() {
 build() {
   local image=$prefix/kagent-$1:trial log=$WORK/$1.log
   "$builder" build "${options[@]}" --tag "$image" --file "${@:2}" >"$log" 2>&1 || { cat "$log"; return 1; }
-  [ "$builder" = docker ] || buildah push --quiet "$image" "docker-archive:$WORK/images/$1.tar:$image"
+  if [ "$builder" = buildah ] && [ "$1" != tools ]; then
+    buildah push --quiet "$image" "docker-archive:$WORK/images/$1.tar:$image"
+  fi
   echo "Built $image after $SECONDS s"
 }
 
@@ -32,8 +34,9 @@ if [ "$builder" = buildah ]; then
   cp -p "$(command -v helm)" "$(command -v kustomize)" /etc/ssl/certs/ca-certificates.crt "$cache/base"
   options=(${PODS_CACHE:+--layers} --isolation chroot --pull-never)
   build base tests/pods/substitutes.Containerfile --target base "$cache/base"
+  options+=("--build-arg=PYTHON_IMAGE=$prefix/kagent-base:trial")
   build tools tests/pods/substitutes.Containerfile --target tools "$cache/base"
-  options+=("--build-arg=PYTHON_IMAGE=$prefix/kagent-base:trial" --build-arg={HELM,KUSTOMIZE}"_IMAGE=$prefix/kagent-tools:trial")
+  options+=(--build-arg={HELM,KUSTOMIZE}"_IMAGE=$prefix/kagent-tools:trial")
 fi
 
 builds=()

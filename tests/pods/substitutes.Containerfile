@@ -1,4 +1,6 @@
 # Substitutes for the images that would come from a registry. images.sh prepares the context.
+ARG PYTHON_IMAGE=scratch
+
 FROM scratch AS base
 ADD root.tar /
 # pip trusts what this machine trusts, as it must behind a proxy.
@@ -7,6 +9,6 @@ ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin PIP_CERT=/etc/ssl/machine.crt PIP_BRE
 # The node also uses this as its pause image.
 CMD ["sleep", "infinity"]
 
-FROM scratch AS tools
+FROM ${PYTHON_IMAGE} AS tools
 COPY helm /helm/helm
 COPY kustomize /app/kustomize
