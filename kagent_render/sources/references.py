@@ -251,6 +251,9 @@ def list_mentions(document: Document) -> Iterator[Reference]:
         or pod_template(document)
     ):
         return
+    # `ui.httpRoute.enabled` makes kagent's chart publish a route with the name of the UI, and no rules yet.
+    if ref.kind == "HTTPRoute" and not get_field(document.value, "spec", "rules"):
+        yield Reference("Service", ref.namespace, ref.name or "")
     fields = list(walk_fields({**document.value, "metadata": None, "status": None}))
     namespaces = {ref.namespace, *(text for at, text in fields if "namespace" in format_pattern(at).lower())}
     for at, text in fields:

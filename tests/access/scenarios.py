@@ -465,6 +465,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
     },
     "exposure": {
         "route to the UI": ({}, route()),
+        "the chart's route": ({}, files(route=manifest("HTTPRoute", "kagent/kagent-ui", GATEWAY, spec={}))),
         "route to the API": (controller(), route("kagent/kagent-controller")),
         "route to an agent": ({}, route("ops/medic")),
         "Ingress to a server": ({}, ingress()),

@@ -14,6 +14,8 @@ from tests.docs.markdown import read_page
 from tests.support import REPOSITORY
 
 _FLAGS_OF_OTHER_PROGRAMS = {
+    "--read-only",
+    "--disable-write",
     "--agents",
     "--filter",
     "--force-conflicts",
