@@ -51,6 +51,16 @@ class ToolGroup(BaseModel, extra="forbid"):
     """An option's default value, with which the tools are harmless."""
 
 
+class Requirement(BaseModel, extra="forbid"):
+    """A request without which some tools fail. `harden` takes any other tool to need one of its writes."""
+
+    tools: str
+    """A regular expression for their names."""
+    request: _Request
+    namespace: str = ""
+    """Where they make it, unless the model chooses."""
+
+
 class Entry(BaseModel, extra="forbid"):
     """A program. An option is a `flag`, a `$VARIABLE` or, at its `host`, a `header` or a `/path` segment."""
 
@@ -63,6 +73,7 @@ class Entry(BaseModel, extra="forbid"):
     versions: list[str]
     """The versions that the entry was checked against. A later one may have more tools."""
     toolsets: dict[str, list[ToolGroup]]
+    requirements: tuple[Requirement, ...] = ()
     toolsets_option: str = ""
     """The option that selects among `toolsets`."""
     scope_options: str = ""

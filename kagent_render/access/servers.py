@@ -181,7 +181,7 @@ class Server:
         if self.gaps and tool.startswith(tuple(self._unknown_prefixes)):
             return False
         is_routed = not self.gaps or tool.startswith(tuple(self._prefixes))
-        return is_routed and any(self._find_effects(tool))
+        return is_routed and any(self.find_effects(tool))
 
     def list_claims(self) -> Iterator[tuple[str, tuple[Ability, ...], Step]]:
         """Yield each tool that the repository classifies, with the abilities that it claims and where."""
@@ -201,7 +201,7 @@ class Server:
         """Return a tool's abilities. The catalog comes first, then the annotation, then the pin."""
         pinned, extent = self.pinned.get(tool), named_extent(self.address, tool)
         powers: list[Power] = []
-        for effect, program, account in self._find_effects(tool):
+        for effect, program, account in self.find_effects(tool):
             for power in self._apply(effect, account) if effect else ():
                 # No role measures `write`, so each tool is a grant of its own.
                 own = named_extent(self.address + program.scope, tool)
@@ -226,7 +226,8 @@ class Server:
             Power(Ability.UNKNOWN, "", extent, (gap,)) for gap in self.gaps or [Step("not in the catalog")]
         ]
 
-    def _find_effects(self, tool: str) -> Iterator[tuple[ToolEffect | None, Program, Account]]:
+    def find_effects(self, tool: str) -> Iterator[tuple[ToolEffect | None, Program, Account]]:
+        """Yield each program that may answer a call of a tool. The effect is None if it is disabled."""
         for name in dict.fromkeys(tool.removeprefix(prefix) for prefix in ("", *self._prefixes)):
             for program, account in self.programs:
                 if name in program.tools:

@@ -67,7 +67,7 @@ def command(
         ]
     if dry_run:
         for edit in migration.edits:
-            click.echo("".join(_hide_credentials(edit.diff())), nl=False)
+            click.echo("".join(hide_credentials(edit.diff())), nl=False)
     _print_findings(migration, options)
     errors = [finding for finding in migration.findings if finding.diagnostic.is_error]
     if not migration.edits:
@@ -100,7 +100,7 @@ def command(
         raise SystemExit(ExitCode.FINDINGS)
 
 
-def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
+def hide_credentials(lines: Iterable[str]) -> Iterator[str]:
     """Mask the values in a diff that look like credentials.
 
     The check also considers the value's YAML key or, in a `name`/`value` pair, the name.

@@ -78,7 +78,12 @@ def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -
 
 def format_document(value: Any) -> str:
     """Format JSON-compatible data as a YAML document."""
-    return _dump(_create_editor(indent_lists=False), add_styles(value))
+    return format_styled(add_styles(value))
+
+
+def format_styled(value: Any, *, indent_lists: bool = False) -> str:
+    """Format data that already has ruamel.yaml's styles."""
+    return _dump(_create_editor(indent_lists=indent_lists), value)
 
 
 def add_styles(value: Any) -> Any:

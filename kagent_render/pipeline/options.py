@@ -45,6 +45,7 @@ class RunOptions(Options):
         staged: Read the Git index instead of the working tree.
         revision: Read this Git revision instead of the working tree.
         stdin: Read the manifests from this YAML stream instead of from files.
+        edits: Read this content in place of files of the working tree, by their absolute paths.
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         namespace: Overrides `spec.namespace`, the namespace for objects that have none.
         top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
@@ -57,6 +58,7 @@ class RunOptions(Options):
     revision: str | None = None
     stdin: bytes | None = None
     unlocked_images: frozenset[str] = frozenset()
+    edits: Mapping[Path, bytes] | None = None
     namespace: str | None = None
     top: Path | None = None
     local_skills: Mapping[str, Path] | None = None

@@ -237,7 +237,7 @@ def _open_reader(options: RunOptions, base: Path) -> Reader:
             return _open_index(base, Path(index_file).absolute() if index_file else None)
     except (RepositoryError, ReadError) as error:
         raise RenderError(str(error)) from None
-    return WorkTree(base)
+    return WorkTree(base, options.edits)
 
 
 def _open_index(base: Path, index: Path | None) -> Reader:
@@ -252,7 +252,7 @@ def _open_root(
 ) -> Root:
     directory = base / repo_path
     on_disk = isinstance(reader, WorkTree)
-    files: Reader = WorkTree(directory) if on_disk else Subdirectory(reader, repo_path)
+    files: Reader = WorkTree(directory, options.edits) if on_disk else Subdirectory(reader, repo_path)
     manifests = files if options.stdin is None else StandardInput(files, options.stdin)
     config, diagnostics = read_config(manifests, config_path(""))
     if config and options.namespace:

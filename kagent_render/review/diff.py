@@ -155,6 +155,17 @@ def load_version(revision: str | None, options: RunOptions, progress: Progress) 
     return side
 
 
+def diff_edits(options: RunOptions, progress: Progress) -> Review:
+    """Compare the working tree with what it would be after `options.edits`, once that is rendered."""
+    before = _make_side(SideRef("the working tree"), dataclasses.replace(options, edits=None))
+    after = _make_side(SideRef("the edited files"), options)
+    for side in (before, after):
+        for root in open_existing_roots(side.options, nested=True):
+            side.projects[root.repo_path] = load_snapshot(root, side.options, progress, sources_only=True)
+    _load_inventories(before, after, progress)
+    return _ReviewBuilder(before, after, progress).build()
+
+
 def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> tuple[Side, Side]:
     directory = _nearest_existing_directory(options.path)
     first, second, use_merge_base = _parse_range(base, head)

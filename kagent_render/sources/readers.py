@@ -38,7 +38,7 @@ from kagent_render.sources.git.repository import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Collection, Iterator, Mapping
 
     from dulwich.index import ConflictedIndexEntry, IndexEntry
     from dulwich.objects import ObjectID
@@ -67,9 +67,13 @@ _UNSAFE: Final = frozenset(("", ".", ".."))
 
 
 class WorkTree:
-    """Reads files from disk. The root may be a symbolic link, but links inside it are not followed."""
+    """Reads files from disk. The root may be a symbolic link, but links inside it are not followed.
 
-    def __init__(self, root: Path) -> None:
+    `edits` replaces the content of existing files, by their absolute paths.
+    """
+
+    def __init__(self, root: Path, edits: Mapping[Path, bytes] | None = None) -> None:
+        self._edits = edits
         self._root = os.fspath(root)
         self._directories = {""}
 
@@ -165,6 +169,8 @@ class WorkTree:
         return files, directories
 
     def _read(self, path: str, limit: int) -> bytes:
+        if self._edits and (edited := self._edits.get(Path(self._root, path))):
+            return edited
         descriptor = os.open(self._on_disk(path), _OPEN_FLAGS)
         try:
             status = os.fstat(descriptor)

@@ -62,6 +62,7 @@ class Reason(StrEnum):
     TEST_INVALID = "TestInvalid"
     TEST_FAILED = "TestFailed"
     TRANSCRIPT_STALE = "TranscriptStale"
+    FIX_REFUSED = "FixRefused"
     MIGRATION_LOSSY = "MigrationLossy"
     MIGRATION_BLOCKED = "MigrationBlocked"
     MIGRATION_INCOMPLETE = "MigrationIncomplete"

@@ -1,0 +1,153 @@
+"""Find the file that the user owns for a field of a deployed object, or for a value of kagent's charts."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from kagent_render.access.catalog import KAGENT_TOOLS
+from kagent_render.access.pods import step_at
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.harden.splice import APPEND
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.migrate.rewrite import format_document
+from kagent_render.sources.built import source_document
+from kagent_render.sources.checkout import CHART_FILE
+from kagent_render.sources.deployers import list_source_fields
+from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.parsing import parse_values
+
+Fields = list[tuple[FieldPath, Any]]
+
+
+class FixError(RenderError):
+    """A fix cannot be made. The message says why."""
+
+
+class Edit(NamedTuple):
+    """A file of the repository, with the arguments of `splice.set_field` for it."""
+
+    path: str
+    line: int
+    field: FieldPath
+    value: Any
+
+
+def find_written(document: Document, source: Source | None) -> Document | None:
+    """Return a deployed object as the user wrote it, or None if it is generated or cannot be edited."""
+    # The objects of a remote chart have the path of their release.
+    if is_external(document) or (isinstance(source, HelmSource) and document.path == source.path):
+        return None
+    written = source_document(document)
+    # SOPS signs the fields that it does not encrypt too.
+    return written if written and "sops" not in written.value else None
+
+
+def edit_written(document: Document, source: Source | None, field: FieldPath, value: object) -> Edit:
+    """Set a field in an object's own manifest, or raise `FixError`. An empty field adds an object there."""
+    if not (written := find_written(document, source)):
+        raise FixError(f"{step_at(document)} is generated, encrypted or deployed from elsewhere")
+    return Edit(written.path, written.position(()).line, field and (*written.prefix, *field), value)
+
+
+def extend_list(document: Document, at: FieldPath, items: Sequence[object]) -> Fields:
+    """Return the fields that add items to a list, which may be missing."""
+    return [((*at, APPEND), item) for item in items] if get_list(document.value, *at) else [(at, items)]
+
+
+def edit_object(document: Document, source: Source, fields: Fields, anchor: FieldPath) -> Iterator[Edit]:
+    """Set fields in an object's manifest, or else in a patch of its chart's output, or raise `FixError`.
+
+    `anchor` is a field that must be the same there as in `document`, since list items are found by index.
+    """
+    expected, deployer = get_field(document.value, *anchor), source.definition
+    written = find_written(document, source)
+    if written and get_field(written.value, *anchor) != expected:
+        raise FixError(f"a patch or a variable changes {step_at(document, *anchor)}")
+    if written or not isinstance(source, HelmSource):
+        yield from (edit_written(document, source, *field) for field in fields)
+        return
+    if deployer is None or deployer.ref.kind != "HelmRelease":
+        hint = "edit the template, or disable the object in the chart's values and commit a copy"
+        raise FixError("a chart generates it, and only Flux can patch a chart's output", hint)
+    # If an upgrade of the chart reorders a list, the release must fail and not patch another item.
+    operations = [{"op": "test", "path": _format_pointer(anchor), "value": expected}]
+    for field, value in fields:
+        operation = "replace" if isinstance(field[-1], int) else "add"
+        operations.append({"op": operation, "path": _format_pointer(field), "value": value})
+    patch = {
+        "target": {"kind": document.ref.kind, "name": document.ref.name},
+        "patch": format_document(operations),
+    }
+    # Patches share the last post-renderer, because each one is another run of kustomize.
+    last = max(len(source.release.post_renderers) - 1, 0)
+    yield edit_written(
+        deployer, source.parent, ("spec", "postRenderers", last, "kustomize", "patches", APPEND), patch
+    )
+
+
+def _format_pointer(field: FieldPath) -> str:
+    return "".join(f"/{key}" for key in field)
+
+
+class ChartValues(NamedTuple):
+    """The values of one chart in a release. Those of a subchart are under a `prefix`."""
+
+    source: HelmSource
+    prefix: FieldPath
+
+    def is_set(self, *field: str) -> bool:
+        """Return whether the repository gives the value as true or not empty."""
+        for layer in (*self._list_defaults(), *self.source.release.values):
+            data = self.source.checkout.peek(layer) if isinstance(layer, str) else layer
+            if get_field(parse_values(data), *self.prefix, *field):
+                return True
+        return False
+
+    def _list_defaults(self) -> list[str]:
+        chart = self.source.release.chart
+        paths = [posixpath.join(chart, "values.yaml")] if isinstance(chart, str) else []
+        return list(filter(self.source.checkout.exists, paths))
+
+    def edit(self, field: FieldPath, value: object) -> Edit:
+        """Set a value where the release has the ones that take precedence, or raise `FixError`."""
+        source, field = self.source, (*self.prefix, *field)
+        files, deployer = [*self._list_defaults(), *source.release.values_files], source.definition
+        if deployer and (not files or find_written(deployer, source.parent)):
+            places = self._list_inline_places(deployer)
+            used = [place for place in places if get_field(deployer.value, *place)]
+            # Flux ignores an edit of a chart's files until the chart's version changes.
+            if used or not files or deployer.ref.kind == "HelmRelease":
+                return edit_written(deployer, source.parent, (*(used or places)[0], *field), value)
+        if not files:
+            raise FixError(f"{source.label} has no values file")
+        return Edit(files[-1], 1, field, value)
+
+    def _list_inline_places(self, deployer: Document) -> list[FieldPath]:
+        position = self.source.release.position
+        for at in list_source_fields(deployer) if deployer.ref.kind == "Application" else ():
+            if deployer.position(at) == position:
+                return [(*at, "helm", "valuesObject"), (*at, "helm", "values")]
+        for index in range(len(get_list(deployer.value, "helmCharts"))):
+            if deployer.position(("helmCharts", index)) == position:
+                return [("helmCharts", index, "valuesInline")]
+        return [("spec", "values")]
+
+
+def find_values(source: Source, chart: str) -> ChartValues | None:
+    """Return the values of the chart `kagent` or `kagent-tools`, if a source installs it."""
+    if not isinstance(source, HelmSource):
+        return None
+    prefixes: dict[str, FieldPath] = {source.release.chart_name: ()}
+    if isinstance(source.release.chart, str):
+        for metadata in source.checkout.documents(posixpath.join(source.release.chart, CHART_FILE)):
+            prefixes = {str(metadata.value.get("name")): ()}
+            for dependency in get_list(metadata.value, "dependencies"):
+                prefixes[dependency["name"]] = (dependency.get("alias") or dependency["name"],)
+    if "kagent" in prefixes:
+        prefixes.setdefault(KAGENT_TOOLS, (*prefixes["kagent"], KAGENT_TOOLS))
+    return ChartValues(source, prefixes[chart]) if chart in prefixes else None

@@ -1,0 +1,119 @@
+"""Set one field in YAML text, and leave every other character as it is.
+
+ruamel.yaml formats only the new value. Dumping the whole document would re-indent lists and move comments,
+which would bury a two-line fix in its patch.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import textwrap
+from typing import Any, Final
+
+import yaml
+from ruamel.yaml.comments import CommentedMap
+
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.migrate.rewrite import add_styles, format_styled
+
+APPEND: Final = "-"
+"""As the last part of a field, it stands for a new item at the end of a list, as in a JSON patch."""
+
+
+def nest(field: FieldPath, value: Any) -> Any:
+    """Return data that has only `value`, at `field`."""
+    for key in reversed(field):
+        value = [value] if key == APPEND or isinstance(key, int) else {key: value}
+    return value
+
+
+def set_field(text: str, line: int, field: FieldPath, value: Any) -> str:
+    """Return `text` with a field set in the document at a 1-based `line`. An empty field adds a document.
+
+    Missing parents are created. A field may lead into a `|` block that holds YAML. An existing list can only
+    be set to some of its items: use `APPEND` to add one.
+
+    Raises:
+        yaml.YAMLError: The text is invalid, or the edit would affect another field or lose a comment.
+    """
+    roots = list(yaml.compose_all(text, yaml.CSafeLoader))
+    if not field or all(root.value == "" for root in roots):
+        block = ("" if field else "---\n") + _format_block(text, nest(field, value), 0)
+        return text.removesuffix("\n") + f"\n{block}\n" if text else f"{block}\n"
+    node = next((root for root in reversed(roots) if root.start_mark.line < line), roots[0])
+    parent = None
+    while True:
+        children = _list_children(node)
+        if text.startswith("&", node.start_mark.index) or ("<<" in children and field[0] not in children):
+            raise yaml.YAMLError("an anchor shares this field with another")
+        if not field or field[0] not in children:
+            break
+        parent, node, field = node, children[field[0]], field[1:]
+
+    start, end, new = node.start_mark.index, _find_end(text, node.end_mark.index), nest(field, value)
+    if field and isinstance(node, yaml.ScalarNode) and node.style == "|" and node.value:
+        start = text.index("\n", start) + 1
+        return text[:start] + set_field(text[start:end], 1, field, value) + text[end:]
+    if field and children:
+        return _add_entry(text, node, new)
+    if isinstance(node, yaml.SequenceNode) and not node.flow_style:
+        return _keep_items(text, node, value)
+    if "#" in text[start:end] or (field and node.value and not node.tag.endswith(":null")):
+        raise yaml.YAMLError("the old value would be lost")
+    if field and isinstance(parent, yaml.MappingNode) and not parent.flow_style:
+        # An empty value, such as `values: {}`, becomes a block.
+        head, block = text[:start].rstrip(), _format_block(text, new, parent.start_mark.column + 2)
+        return _insert_below(head + text[end:], len(head), block)
+    return text[:start] + (" " if start == end else "") + _format_flow(text, new) + text[end:]
+
+
+def _list_children(node: Any) -> dict[str | int, Any]:
+    if isinstance(node, yaml.MappingNode):
+        return {str(key.value): child for key, child in node.value}
+    return dict(enumerate(node.value)) if isinstance(node, yaml.SequenceNode) else {}
+
+
+def _find_end(text: str, limit: int) -> int:
+    """Return where the last token before `limit` ends. A block's own end is after the comments below it."""
+    end = 0
+    for token in yaml.scan(text, yaml.CSafeLoader):
+        if token.start_mark.index < token.end_mark.index <= limit:
+            end = token.end_mark.index
+    return len(text[:end].rstrip())
+
+
+def _add_entry(text: str, collection: Any, entry: object) -> str:
+    if collection.flow_style:
+        end = _find_end(text, collection.end_mark.index - 1)
+        return f"{text[:end].removesuffix(',')}, {_format_flow(text, entry)[1:-1]}{text[end:]}"
+    block = _format_block(text, entry, collection.start_mark.column)
+    return _insert_below(text, _find_end(text, collection.end_mark.index), block)
+
+
+def _keep_items(text: str, sequence: yaml.SequenceNode, kept: list[str]) -> str:
+    for item in reversed(sequence.value):
+        if item.value not in kept:
+            head, tail = text[: text.rindex("-", 0, item.start_mark.index)], text[item.end_mark.index :]
+            has_comment = tail.lstrip(" ").startswith("#")
+            text = head + tail.lstrip(" ") if has_comment else head.rstrip() + tail
+    return text
+
+
+def _insert_below(text: str, index: int, block: str) -> str:
+    end = f"{text}\n".index("\n", index)
+    return f"{text[:end]}\n{block}{text[end:]}"
+
+
+def _format_block(text: str, value: object, column: int) -> str:
+    indent_lists = bool(re.search(r"(?m)^( *)\w+:\n\1 +- ", text))
+    block = textwrap.dedent(format_styled(add_styles(value), indent_lists=indent_lists))
+    return textwrap.indent(block, " " * column).rstrip("\n")
+
+
+def _format_flow(text: str, value: object) -> str:
+    if text.startswith("{"):
+        return json.dumps(value)
+    wrapper = CommentedMap(value=add_styles(value))
+    wrapper.fa.set_flow_style()
+    return format_styled(wrapper).removeprefix("{value: ").removesuffix("}\n")
