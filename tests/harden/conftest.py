@@ -1,0 +1,3 @@
+from tests.access.conftest import repo
+
+__all__ = ["repo"]
