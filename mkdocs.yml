@@ -37,6 +37,7 @@ nav:
 - Review:
   - guides/reviewing.md
   - guides/clusters.md
+  - guides/hardening.md
   - guides/adopting.md
   - guides/migrating.md
   - guides/agent-plugins.md

@@ -1,4 +1,4 @@
-"""Measure what role bindings add to the time of `show`, and its time on a dump of a cluster."""
+"""Measure `show` with many role bindings and on a dump of a cluster, and `harden` on a chart."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ from tests.access.objects import (
     uses,
     workload,
 )
+from tests.harden.charts import chart, flux
+from tests.inputs.repository import Repository as Files
 
 _SERVERS = 50
 _TOOLS = "k8s_get_resources k8s_get_events k8s_apply_manifest k8s_delete_resource"
@@ -93,3 +95,15 @@ def dump(directory: Path, size: Size) -> Iterator[Result]:
         size.rounds,
     )
     yield ratio_result(f"CPU of show on a dump of {len(objects):,} objects", ratio, 10, "json.load")
+
+
+def harden(directory: Path, size: Size) -> Iterator[Result]:
+    Files(directory).write(chart(10) | flux())
+    Repository(directory, directory / "cache", 10).commit()
+    # With a cache, neither command would run Helm after the first round.
+    ratio = alternate(
+        lambda: run(PROGRAM, "harden", "--no-cache", "--path", str(directory)).seconds,
+        lambda: run(PROGRAM, "show", "--no-cache", str(directory)).seconds,
+        size.rounds,
+    )
+    yield ratio_result("harden a chart with ten agents", ratio, 4, "show")

@@ -16,7 +16,7 @@ from bench import (
     service_suite,
     yaml_positions,
 )
-from bench.abilities import dump, show
+from bench.abilities import dump, harden, show
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
@@ -289,6 +289,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "render": render,
     "show": show,
     "dump": dump,
+    "harden": harden,
     "overlay": overlay,
     "overlays": overlays,
     "plugins": plugins,

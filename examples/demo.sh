@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Review a one-line change to a copy of examples/abilities.
+# Review a one-line change to a copy of examples/abilities, and harden it until the review passes.
 # Render a copy of examples/incident, talk to its coordinator and fork the conversation.
 # Then test a prompt edit in a copy of examples/oncall.
 # Usage: demo.sh BIN, where BIN is the directory that contains python, kagent-render and kagent-apply.
@@ -39,6 +39,13 @@ run kagent-render diff --fail-on risk || [ $? = 1 ]
 
 heading "This is what each agent could then do."
 run kagent-render show | sed '/^For the cause/,$d'
+
+heading "These fixes apply. Each was tried in memory."
+run kagent-render harden
+
+heading "With a read-only role for the tool server, the same change passes."
+run kagent-render harden read-only | sed -n '1p;$p'
+run kagent-render diff --fail-on risk
 
 cp -R "$examples/incident" "$workdir/team"
 cd "$workdir/team"

@@ -63,6 +63,7 @@ def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) 
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
     assert "can now read Secrets in all namespaces, without approval" in output.partition("# Compile")[0]
+    assert "can no longer read Secrets" in output.partition("$ kagent-render harden read-only")[2]
     [block] = [
         block for block in code_blocks(read_page("README.md"), "console") if block.path == "conversation"
     ]

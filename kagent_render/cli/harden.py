@@ -87,7 +87,7 @@ def command(
     elif fixes and not names:
         lines.append("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
     else:
-        lines.append("Nothing was written." if edits or is_refused else "No fix applies.")
+        lines.append("Nothing was written." if edits or skipped else "No fix applies.")
 
     patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
     if options.format == "json":

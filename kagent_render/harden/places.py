@@ -142,7 +142,7 @@ def find_values(source: Source, chart: str) -> ChartValues | None:
     """Return the values of the chart `kagent` or `kagent-tools`, if a source installs it."""
     if not isinstance(source, HelmSource):
         return None
-    prefixes: dict[str, FieldPath] = {source.release.chart_name: ()}
+    prefixes: dict[str, FieldPath] = {posixpath.basename(source.release.chart_name): ()}
     if isinstance(source.release.chart, str):
         for metadata in source.checkout.documents(posixpath.join(source.release.chart, CHART_FILE)):
             prefixes = {str(metadata.value.get("name")): ()}

@@ -41,6 +41,7 @@ _RBAC: Final = "rbac.authorization.k8s.io"
 _ACTIONS: Final = (Ability.CHANGE_CLUSTER, Ability.RUN_CODE, Ability.WRITE, Ability.SEND_DATA)
 _DISABLE_BASH: Final = ("runtimeDefaults", "builtinTools", "disableBash")
 _READ_ONLY_HINT: Final = "in kagent's chart 0.7.23 or later, set `kagent-tools.rbac.readOnly: true`"
+_KAGENT_CHART: Final = re.compile(r"kagent-dev|chart\W+kagent")
 _BEFORE_APPROVALS: Final = re.compile(r"/controller:v?0\.([0-6]\.\d+|7\.1?\d)\b")
 """Matches the image of a controller before 0.7.20, which has no `requireApproval`."""
 
@@ -110,9 +111,14 @@ def _propose_read_only(access: Access, request: Request) -> Iterator[Proposal]:
         elif missing:
             yield Proposal(account.user, _refuse("`--edit-in` would grant it more"), "bind `edit` by hand")
     # If Terraform or a script installs the chart, we see neither its agents nor its tool server.
-    if not accounts and not access.installation.controllers:
-        for gap in (gap for profile in access.profiles for gap in profile.gaps if gap.grants):
-            target = Step("any chart that this file installs", place=SourcePosition(gap.path, gap.line, 1))
+    for gap in (gap for profile in access.profiles for gap in profile.gaps):
+        if (
+            not accounts
+            and not access.installation.controllers
+            and gap.grants
+            and _KAGENT_CHART.search(repr(gap.content))
+        ):
+            target = Step("kagent's chart", place=SourcePosition(gap.path, gap.line, 1))
             yield Proposal(target, _refuse(gap.message), _READ_ONLY_HINT)
 
 
@@ -261,7 +267,7 @@ def _propose_approvals(access: Access, request: Request) -> Iterator[Proposal]:
                 unguarded[tool.origin][tool.name] = None
     for origin, names in unguarded.items():
         assert origin.document is not None
-        target = origin._replace(text=f"{origin.document.ref.name}'s tools from {origin.text}")
+        target = origin._replace(text=step_at(origin.document).text)
         hint = f"require approval for {', '.join(names)}"
         note = "A call waits for a person, so it stalls an agent that runs unattended."
         yield Proposal(target, _edit_approvals(access, origin, list(names)), hint, note)

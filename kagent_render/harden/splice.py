@@ -52,12 +52,12 @@ def set_field(text: str, line: int, field: FieldPath, value: Any) -> str:
         parent, node, field = node, children[field[0]], field[1:]
 
     start, end, new = node.start_mark.index, _find_end(text, node.end_mark.index), nest(field, value)
-    if field and isinstance(node, yaml.ScalarNode) and node.style == "|" and node.value:
+    if field and isinstance(node, yaml.ScalarNode) and node.style == "|" and yaml.compose(node.value):
         start = text.index("\n", start) + 1
         return text[:start] + set_field(text[start:end], 1, field, value) + text[end:]
-    if field and children:
+    if field and children and isinstance(node, yaml.SequenceNode) == isinstance(new, list):
         return _add_entry(text, node, new)
-    if isinstance(node, yaml.SequenceNode) and not node.flow_style:
+    if not field and isinstance(node, yaml.SequenceNode) and not node.flow_style:
         return _keep_items(text, node, value)
     if "#" in text[start:end] or (field and node.value and not node.tag.endswith(":null")):
         raise yaml.YAMLError("the old value would be lost")

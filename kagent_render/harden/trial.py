@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -16,22 +16,26 @@ from kagent_render.access.findings import compare_access
 from kagent_render.access.powers import Accounts
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_names, format_permissions, format_scope
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.harden import effects
 from kagent_render.harden.places import Edit, FixError
 from kagent_render.harden.recipes import RECIPES, Proposal, Request, is_selected, list_tool_accounts
 from kagent_render.harden.splice import set_field
+from kagent_render.manifests.toolpins import Ability
 from kagent_render.pipeline.cache import RenderCache, open_render_cache
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView
-from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.options import Progress, RunOptions, no_progress
 from kagent_render.pipeline.roots import open_existing_roots, open_repository_files
 from kagent_render.sources.git.repository import find_work_tree_root
 
 _SYSTEM_NAMESPACES: Final = ("kube-system", "kagent", "flux-system", "argocd")
 """They hold an administrator's account, even if the repository does not show it."""
+
+_NO_EFFECT: Final = FixError("the edit is ignored or overridden, so it lacks its effect")
 
 _Target = tuple[str, str, object]
 
@@ -142,35 +146,43 @@ class Fix:
 
 
 def list_fixes(base: Version, request: Request) -> list[Fix]:
-    """Try each recipe by itself. Return those with a target, starting with the one that removes most."""
+    """Try each recipe by itself. Return those with a target, sorted by the gravest ability removed."""
     fixes = [try_fix(base, name, request) for name in RECIPES]
-    fixes.sort(key=lambda fix: -sum(map(len, (*fix.removes.values(), *fix.narrows.values()))))
+    fixes.sort(key=lambda fix: [-len({**fix.narrows, **fix.removes}.get(name, ())) for name in Ability])
     return [fix for fix in fixes if fix.result or fix.skipped]
 
 
-def list_helpful_fixes(
-    options: RunOptions, agents: Collection[str], progress: Progress
-) -> dict[str, list[str]]:
-    """Return the abilities that each fix takes from any of the `agents`, which are `NAMESPACE/NAME`."""
-    helpful: dict[str, list[str]] = {}
-    with open_version(options, progress) as base:
+def suggest_fixes(options: RunOptions, agents: Collection[str]) -> Iterator[str]:
+    """Yield a line for each fix that takes an ability from one of the `agents`, which are `NAMESPACE/NAME`.
+
+    This evaluates the working tree up to five times. Other inputs cannot be edited, and have no fixes.
+    """
+    if not agents or options.staged or options.revision or options.stdin is not None:
+        return
+    # An invalid project elsewhere stops `harden`, but must not stop the caller.
+    with suppress(RenderError), open_version(options, no_progress) as base:
         for fix in list_fixes(base, Request()):
-            for ability, losers in fix.removes.items():
-                if any(loser.partition(" ")[0] in agents for loser in losers):
-                    helpful.setdefault(fix.name, []).append(ability)
-    return helpful
+            lost = [
+                ability
+                for ability, losers in fix.removes.items()
+                if any(loser.split()[0] in agents for loser in losers)
+            ]
+            if lost:
+                cost = f", and breaks {plural(len(fix.breaks), 'tool')}" if fix.breaks else ""
+                yield f"Fix: `kagent-render harden {fix.name}` removes {', '.join(lost)}{cost}."
 
 
 def try_fix(base: Version, name: str, request: Request) -> Fix:
     """Apply a recipe in memory to every target for which it works. Nothing is written."""
-    fix, failures = Fix(name), dict[_Target, Diagnostic]()
+    fix, failures = Fix(name), dict[_Target, tuple[Proposal, FixError]]()
     candidates: list[tuple[_Target, Proposal]] = []
     for target, proposal in base.propose(name, request):
         try:
             edits = list(proposal.edits)
             base.apply(edits)
         except FixError as error:
-            failures.setdefault(target, _explain(name, proposal, error))
+            if target not in dict(candidates):
+                failures.setdefault(target, (proposal, error))
         else:
             candidates.append((target, proposal._replace(edits=edits)))
     while candidates and not fix.result:
@@ -180,25 +192,29 @@ def try_fix(base: Version, name: str, request: Request) -> Fix:
         head = base.edit([edit for proposal in chosen.values() for edit in proposal.edits])
         errors = _find_failures(base, head, name, request, chosen)
         for target, failure in errors.items():
-            failures[target] = _explain(name, chosen[target], failure)
+            # A fallback that does nothing must not hide why an earlier proposal was harmful.
+            if failure is not _NO_EFFECT or target not in failures:
+                failures[target] = chosen[target], failure
             candidates = [candidate for candidate in candidates if candidate != (target, chosen[target])]
         if not errors:
             fix.notes += sorted({proposal.note for proposal in chosen.values()})
             failures = {target: failure for target, failure in failures.items() if target not in chosen}
             _record_effects(fix, base, head)
-    fix.skipped = list({(found.message, found.source): found for found in failures.values()}.values())
+    fix.skipped = list(_explain(name, failures.values()))
     return fix
 
 
-def _explain(name: str, proposal: Proposal, error: FixError) -> Diagnostic:
-    message, hint = (
-        f"`{name}` cannot fix {proposal.target.text}: {error.message}",
-        error.hint or proposal.hint,
-    )
-    position = proposal.target.position
-    return Diagnostic(
-        Reason.FIX_REFUSED, message, severity=Severity.WARNING, hint=hint, source=position, sensitive=True
-    )
+def _explain(name: str, failures: Iterable[tuple[Proposal, FixError]]) -> Iterator[Diagnostic]:
+    """Yield one warning for each cause and place, since all agents of a chart fail alike."""
+    groups: dict[tuple[str, str, SourcePosition | None], set[str]] = {}
+    for proposal, error in failures:
+        key = error.message, error.hint or proposal.hint, proposal.target.position
+        groups.setdefault(key, set()).add(proposal.target.text)
+    for (cause, hint, position), targets in groups.items():
+        message = f"`{name}` cannot fix {', '.join(sorted(targets))}: {cause}"
+        yield Diagnostic(
+            Reason.FIX_REFUSED, message, severity=Severity.WARNING, hint=hint, source=position, sensitive=True
+        )
 
 
 def _find_failures(
@@ -211,7 +227,7 @@ def _find_failures(
     if dict(effects.list_agents(base.access)).keys() != dict(effects.list_agents(head.access)).keys():
         return dict.fromkeys(chosen, FixError("the edit would change which agents are deployed where"))
     if unfixed := [target for target, _ in head.propose(name, request) if target in chosen]:
-        return dict.fromkeys(unfixed, FixError("the edit is ignored or overridden, so it lacks its effect"))
+        return dict.fromkeys(unfixed, _NO_EFFECT)
     for subject, error in _check_roles(base, head, request.edit_in if name == "read-only" else ()):
         return dict.fromkeys([target for target in chosen if target[1] == subject] or chosen, error)
     for error in _check_agents(base, head, name, request):

@@ -339,7 +339,9 @@ def test_hardened_manifests_apply_and_take_access_away(cluster: ControlPlane, re
         assert cluster.kubectl("delete", *fix["prune"]).status == 0
         settle(cluster)
         for lost in (secrets, Permission("delete", "", "pods"), Permission("create", "", "pods/exec")):
-            assert [name for name in ("", "ops", "bank", "shop") if is_allowed(cluster, name, lost)] == ["shop"]
+            assert [name for name in ("", "ops", "bank", "shop") if is_allowed(cluster, name, lost)] == [
+                "shop"
+            ]
         with connect(find_server("0.0.67"), f"--kubeconfig={kubeconfig}", "--toolsets=core,helm") as request:
             for tool, namespace in product(("pods_list", "helm_list"), ("bank", "shop")):
                 arguments = {"namespace": namespace} if tool == "helm_list" else {}

@@ -69,3 +69,9 @@ def test_pull_request_cannot_weaken_its_policies(repo: Repository) -> None:
     repo.write({"tools.yaml": (repo.path / "tools.yaml").read_text().replace("cluster-admin", "view")})
     repo.commit()
     assert _run_script(step["run"], repo).returncode == 0
+
+
+def test_hardening_guide(repo: Repository) -> None:
+    for command, expected in console_commands(read_page("docs/guides/hardening.md"), "abilities"):
+        status, output = run_command(command, repo.path)
+        assert (status, matches_output(expected, output)) == (0, True), output

@@ -10,17 +10,28 @@ TOOLS = "k8s_get_resources k8s_get_events k8s_delete_resource helm_list_releases
 
 def chart(agents: int = 1) -> Json:
     admin, reader = grant("tools-admin", rule("*", "*", "*")), grant("tools-read", rule("get list", "pods"))
-    roles = f"{{{{ if .Values.rbac.readOnly }}}}\n{to_yaml(reader)}{{{{ else }}}}\n{to_yaml(admin)}{{{{ end }}}}"
+    roles = (
+        f"{{{{ if .Values.rbac.readOnly }}}}\n{to_yaml(reader)}{{{{ else }}}}\n{to_yaml(admin)}{{{{ end }}}}"
+    )
     flag = '{{ with .Values.tools.enabledTools }}--tools={{ join "," . }}{{ else }}--port=80{{ end }}'
     members = to_yaml([model(), *(agent(uses(TOOLS), name=f"agent-{index}") for index in range(agents))])
     return {
         "kagent/Chart.yaml": {"apiVersion": "v2", "name": "kagent", "version": "0.10.0"},
         "kagent/templates/agents.yaml": f"{{{{ if true }}}}\n{members}{{{{ end }}}}",
         "kagent/templates/extra.yaml": "{{ range .Values.extraObjects }}\n---\n{{ toYaml . }}\n{{ end }}",
-        "kagent/charts/kagent-tools/Chart.yaml": {"apiVersion": "v2", "name": "kagent-tools", "version": "0.2.1"},
-        "kagent/charts/kagent-tools/values.yaml": {"rbac": {"readOnly": False}, "tools": {"enabledTools": []}},
+        "kagent/charts/kagent-tools/Chart.yaml": {
+            "apiVersion": "v2",
+            "name": "kagent-tools",
+            "version": "0.2.1",
+        },
+        "kagent/charts/kagent-tools/values.yaml": {
+            "rbac": {"readOnly": False},
+            "tools": {"enabledTools": []},
+        },
         "kagent/charts/kagent-tools/templates/roles.yaml": roles,
-        "kagent/charts/kagent-tools/templates/server.yaml": to_yaml(server(args=["FLAG"])).replace("FLAG", flag),
+        "kagent/charts/kagent-tools/templates/server.yaml": to_yaml(server(args=["FLAG"])).replace(
+            "FLAG", flag
+        ),
     }
 
 

@@ -6,7 +6,18 @@ from hypothesis import strategies as st
 
 from kagent_render.harden.recipes import RECIPES
 from tests.access.objects import (
-    ADMIN, KUBERNETES_IMAGE, Json, agent, binding, calls, grant, rule, server, to_yaml, uses, workload,
+    ADMIN,
+    KUBERNETES_IMAGE,
+    Json,
+    agent,
+    binding,
+    calls,
+    grant,
+    rule,
+    server,
+    to_yaml,
+    uses,
+    workload,
 )
 from tests.access.scenarios import BASE, controller, files, sandbox, tools
 from tests.harden.charts import TOOLS, argocd, chart, flux
@@ -27,7 +38,9 @@ def read(repo: Repository) -> dict[str, bytes]:
 def can(repo: Repository) -> set[str]:
     """Return the abilities that any agent has without approval."""
     abilities = (entry for found in repo.run("show").json["agents"] for entry in found["abilities"])
-    return {" ".join([entry["ability"], *entry["namespaces"]]) for entry in abilities if not entry["approval"]}
+    return {
+        " ".join([entry["ability"], *entry["namespaces"]]) for entry in abilities if not entry["approval"]
+    }
 
 
 def harden(repo: Repository, contents: Json, arguments: str) -> list[str]:
@@ -46,7 +59,11 @@ def test_list_ranks_fixes_and_writes_nothing(repo: Repository) -> None:
     repo.write(OPEN)
     before, fixes = read(repo), repo.run("harden").json["fixes"]
     assert [(fix["name"], list(fix["removes"]), list(fix["breaks"])) for fix in fixes] == [
-        ("read-only", ["change-cluster", "read-secrets"], ["cilium_list_services", "helm_list_releases", "k8s_delete_resource"]),
+        (
+            "read-only",
+            ["change-cluster", "read-secrets"],
+            ["cilium_list_services", "helm_list_releases", "k8s_delete_resource"],
+        ),
         ("approvals", ["change-cluster"], []),
         ("unused-tools", [], []),
     ]
@@ -78,7 +95,9 @@ def test_edit_in_keeps_one_namespace(repo: Repository) -> None:
 
 
 def test_agent_limits_approvals(repo: Repository) -> None:
-    assert harden(repo, OPEN | files(other=agent(uses(TOOLS), name="other")), "approvals --agent other") == ["other.yaml"]
+    assert harden(repo, OPEN | files(other=agent(uses(TOOLS), name="other")), "approvals --agent other") == [
+        "other.yaml"
+    ]
 
 
 def test_approvals_need_the_shell_removed_on_v1(repo: Repository) -> None:
@@ -116,7 +135,10 @@ INFLATED = {"helmGlobals": {"chartHome": "."}, "helmCharts": [{"name": "kagent",
 DEPLOYERS = {
     "HelmRelease": (flux(), "release.yaml"),
     "Application": (argocd(), "release.yaml"),
-    "text": ({"release.yaml": argocd(values="X")["release.yaml"].replace("X", "|\n        a: 1")}, "release.yaml"),
+    "text": (
+        {"release.yaml": argocd(values="X")["release.yaml"].replace("X", "|\n        a: 1")},
+        "release.yaml",
+    ),
     "values file": (argocd(valueFiles=["/prod.yaml"]) | {"prod.yaml": "a: 1\n"}, "prod.yaml"),
     "wrapper": (argocd("own") | {"own/Chart.yaml": WRAPPER, "own/values.yaml": ""}, "own/values.yaml"),
     "kustomization": ({"kustomization.yaml": INFLATED}, "kustomization.yaml"),
@@ -136,7 +158,10 @@ def test_values_go_to_the_users_file(repo: Repository, name: str) -> None:
 @pytest.mark.process
 def test_flux_patches_what_the_values_cannot_change(repo: Repository) -> None:
     find_program("helm")
-    old = {path: text.replace(".readOnly", ".other") if "roles" in path else text for path, text in chart(2).items()}
+    old = {
+        path: text.replace(".readOnly", ".other") if "roles" in path else text
+        for path, text in chart(2).items()
+    }
     assert harden(repo, old | flux(), "approvals") == ["release.yaml"]
     assert can(repo) == {"read-secrets *"}
     assert harden(repo, {}, "read-only") == ["release.yaml"]
@@ -165,7 +190,10 @@ REFUSALS = {
     "already exists": (files(other=binding("admin-view", "view", "shop/web")), "read-only"),
     "kube-system, it could take over": ({}, "read-only --edit-in kube-system"),
     "argocd, it could take over": ({}, "read-only --edit-in argocd"),
-    "ci, it could take over": (files(ci=binding("ci", "cluster-admin", "ci/runner")), "read-only --edit-in ci"),
+    "ci, it could take over": (
+        files(ci=binding("ci", "cluster-admin", "ci/runner")),
+        "read-only --edit-in ci",
+    ),
     "outside this directory": ({"docs/a.md": ""}, "read-only --path docs"),
     "rbac.readOnly: true": (NOTHING | {"main.tf": TERRAFORM}, "read-only"),
     "disableBash: true": (V1 | {"kagent.yaml": ""}, "no-shell"),
@@ -175,16 +203,21 @@ REFUSALS = {
     "anchor": ({"roles.yaml": to_yaml([ADMIN]).replace("roleRef:", "roleRef: &role")}, "read-only"),
 }
 OVERRIDE = argocd(parameters=[{"name": "kagent-tools.rbac.readOnly", "value": "false"}])
-LEAK = f'{{{{ if index .Values "kagent-tools" "rbac" "readOnly" }}}}\n%s{{{{ end }}}}'
+LEAK = '{{ if index .Values "kagent-tools" "rbac" "readOnly" }}\n%s{{ end }}'
 CHART_REFUSALS = {
     "overridden": (OVERRIDE, "read-only"),
     "only Flux": ({}, "approvals"),
-    "access of ServiceAccount shop/web": ({"kagent/templates/a.yaml": LEAK % to_yaml([binding("web", "view", "shop/web")])}, "read-only"),
+    "access of ServiceAccount shop/web": (
+        {"kagent/templates/a.yaml": LEAK % to_yaml([binding("web", "view", "shop/web")])},
+        "read-only",
+    ),
     "after the edit": ({"kagent/templates/a.yaml": LEAK % '{{ fail "no" }}'}, "read-only"),
 }
 
 
-@pytest.mark.parametrize("why", [*REFUSALS, *(pytest.param(why, marks=pytest.mark.process) for why in CHART_REFUSALS)])
+@pytest.mark.parametrize(
+    "why", [*REFUSALS, *(pytest.param(why, marks=pytest.mark.process) for why in CHART_REFUSALS)]
+)
 def test_refusal_writes_nothing(repo: Repository, why: str) -> None:
     contents, arguments = (REFUSALS | CHART_REFUSALS)[why]
     repo.write((chart() | argocd() if why in CHART_REFUSALS and find_program("helm") else OPEN) | contents)
@@ -194,15 +227,28 @@ def test_refusal_writes_nothing(repo: Repository, why: str) -> None:
     assert why in error["message"] + error["hint"]
 
 
-@pytest.mark.parametrize("arguments", ["readonly", "read-only --agent medic", "--agent nobody", "--edit-in *"])
+@pytest.mark.parametrize(
+    "arguments", ["readonly", "read-only --agent medic", "--agent nobody", "--edit-in *"]
+)
 def test_usage_errors(repo: Repository, arguments: str) -> None:
     repo.write(OPEN)
     assert repo.run("harden", *arguments.split()).status == 2
 
 
-ROLES = [[ADMIN], [binding("a", "edit")], [binding("shop/b", "admin")], grant("c", rule("get", "secrets")), [SHARED | {"metadata": {"name": "d"}}]]
+ROLES = [
+    [ADMIN],
+    [binding("a", "edit")],
+    [binding("shop/b", "admin")],
+    grant("c", rule("get", "secrets")),
+    [SHARED | {"metadata": {"name": "d"}}],
+]
 NAMES = [*TOOLS.split(), "shell", "helm_upgrade", "prometheus_query_tool", "pods_exec", "resources_get"]
-SERVERS: list[Json] = [{}, {"args": ["--tools", "k8s,helm,utils"]}, {"args": ["--read-only"]}, {"image": KUBERNETES_IMAGE}]
+SERVERS: list[Json] = [
+    {},
+    {"args": ["--tools", "k8s,helm,utils"]},
+    {"args": ["--read-only"]},
+    {"image": KUBERNETES_IMAGE},
+]
 
 
 @settings(max_examples=20, deadline=None)
@@ -214,11 +260,21 @@ SERVERS: list[Json] = [{}, {"args": ["--tools", "k8s,helm,utils"]}, {"args": ["-
     option=st.sampled_from(["", "--edit-in shop"]),
 )
 def test_every_listed_fix_passes_the_gate(
-    tmp_path_factory: pytest.TempPathFactory, *, roles: list[list[Json]], names: list[str], container: Json, is_v1: bool, option: str
+    tmp_path_factory: pytest.TempPathFactory,
+    *,
+    roles: list[list[Json]],
+    names: list[str],
+    container: Json,
+    is_v1: bool,
+    option: str,
 ) -> None:
     repo = Repository(tmp_path_factory.mktemp("repository"))
     git(repo.path, "init", "--quiet")
-    contents = V1 | sandbox(tools=names) if is_v1 else BASE | tools(" ".join(names)) | files(server=server(**container))
+    contents = (
+        V1 | sandbox(tools=names)
+        if is_v1
+        else BASE | tools(" ".join(names)) | files(server=server(**container))
+    )
     contents |= files(roles=[found for group in roles for found in group])
     repo.write(contents)
     for fix in repo.run("harden", *option.split()).json["fixes"]:

@@ -12,7 +12,12 @@ from kagent_render.harden.splice import set_field
         ("", "a", 1, "a: 1\n"),
         ("---\n# none", "a", 1, "---\n# none\na: 1\n"),
         ("# é🙂\na:   false   # why\n", "a", True, "# é🙂\na:   true   # why\n"),
-        ("a:\n    b: 1  # one\n\n# next\nz: 1\n", "a c", 2, "a:\n    b: 1  # one\n    c: 2\n\n# next\nz: 1\n"),
+        (
+            "a:\n    b: 1  # one\n\n# next\nz: 1\n",
+            "a c",
+            2,
+            "a:\n    b: 1  # one\n    c: 2\n\n# next\nz: 1\n",
+        ),
         ("a: {} # none\nz: 1", "a b", "on", 'a: # none\n  b: "on"\nz: 1'),
         ("a:\n  # none\nz: 1\n", "a b", 1, "a:\n  b: 1\n  # none\nz: 1\n"),
         ("a:\nz: 1\n", "a", ["x"], "a: [x]\nz: 1\n"),
@@ -32,7 +37,16 @@ def test_only_the_field_changes(before: str, field: str, value: Any, after: str)
 
 
 @pytest.mark.parametrize(
-    "text", ["a: &x {c: 1}\nz: *x", "z: &x {c: 1}\na: *x", "z: &x {a: {c: 1}}\n<<: *x", "a: 'c: 1'", "a: {b: [x, # why\n z]}", "a: [x]", "a: |\n  # none\n"]
+    "text",
+    [
+        "a: &x {c: 1}\nz: *x",
+        "z: &x {c: 1}\na: *x",
+        "z: &x {a: {c: 1}}\n<<: *x",
+        "a: 'c: 1'",
+        "a: {b: [x, # why\n z]}",
+        "a: [x]",
+        "a: |\n  # none\n",
+    ],
 )
 def test_edit_that_would_change_more_is_refused(text: str) -> None:
     with pytest.raises(yaml.YAMLError):
