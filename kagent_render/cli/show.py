@@ -100,6 +100,12 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
         profiles = (profile for project in projects for profile in project.profiles)
         for line in format_claim_templates(profiles) if has_paths else ():
             click.echo(printable(line))
+        if has_paths and (arguments or options.verbose):
+            from kagent_render.harden.trial import suggest_fixes  # slow to import
+
+            names = {f"{agent['namespace']}/{agent['name']}" for agent in agents if agent["abilities"]}
+            for line in suggest_fixes(options, projects[0].view.top.directory, names):
+                click.echo(line)
     for report in reports if options.format != "json" else ():
         print_diagnostics(report, options)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))

@@ -270,6 +270,8 @@ def _propose_approvals(access: Access, request: Request) -> Iterator[Proposal]:
         target = origin._replace(text=step_at(origin.document).text)
         hint = f"require approval for {', '.join(names)}"
         note = "A call waits for a person, so it stalls an agent that runs unattended."
+        if not access.installation.controllers:
+            note += " It needs kagent 0.7.20 or later."
         yield Proposal(target, _edit_approvals(access, origin, list(names)), hint, note)
 
 

@@ -70,7 +70,9 @@ class Version:
         self.access, self.has_projects = evaluate(self.view, compiled), bool(known)
         self.problems = {gap.message for gap in self.view.gaps}
         for _, preparation in compiled:
-            self.problems.update(found.message for found in preparation.all_diagnostics if found.is_error)
+            for found in preparation.all_diagnostics:
+                if found.is_error or found.reason is Reason.REFUSED_BY_KAGENT:
+                    self.problems.add(found.message)
 
     def read(self, path: Path) -> bytes:
         """Return a file as it was evaluated, so that a later change on disk is noticed and not lost."""
@@ -152,7 +154,7 @@ def list_fixes(base: Version, request: Request) -> list[Fix]:
     return [fix for fix in fixes if fix.result or fix.skipped]
 
 
-def suggest_fixes(options: RunOptions, agents: Collection[str]) -> Iterator[str]:
+def suggest_fixes(options: RunOptions, repository: Path, agents: Collection[str]) -> Iterator[str]:
     """Yield a line for each fix that takes an ability from one of the `agents`, which are `NAMESPACE/NAME`.
 
     This evaluates the working tree up to five times. Other inputs cannot be edited, and have no fixes.
@@ -160,7 +162,7 @@ def suggest_fixes(options: RunOptions, agents: Collection[str]) -> Iterator[str]
     if not agents or options.staged or options.revision or options.stdin is not None:
         return
     # An invalid project elsewhere stops `harden`, but must not stop the caller.
-    with suppress(RenderError), open_version(options, no_progress) as base:
+    with suppress(RenderError), open_version(replace(options, path=repository), no_progress) as base:
         for fix in list_fixes(base, Request()):
             lost = [
                 ability

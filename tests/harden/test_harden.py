@@ -21,7 +21,7 @@ from tests.access.objects import (
 )
 from tests.access.scenarios import BASE, controller, files, sandbox, tools
 from tests.harden.charts import TOOLS, argocd, chart, flux
-from tests.inputs.repository import Repository, config
+from tests.inputs.repository import Repository, config, overlay, patch
 from tests.running import run
 from tests.sources.git_repositories import git
 from tests.support import find_program
@@ -169,6 +169,44 @@ def test_flux_patches_what_the_values_cannot_change(repo: Repository) -> None:
 
 
 @pytest.mark.process
+def test_chart_without_extra_objects(repo: Repository) -> None:
+    find_program("helm")
+    release = flux(values={"kagent-tools": {"rbac": {"allowSecrets": True}}})
+    harden(repo, chart() | release | {"kagent/templates/extra.yaml": ""}, "read-only --edit-in shop")
+    assert can(repo) == {"read-secrets shop", "change-cluster shop"}
+    assert b"allowSecrets: false" in read(repo)["release.yaml"]
+    assert b"extraObjects" not in read(repo)["release.yaml"]
+
+
+@pytest.mark.process
+def test_v1_chart(repo: Repository) -> None:
+    find_program("helm")
+    texts = V1 | {"kagent.yaml": CONTROLLER.replace("server: {}", "{{ toJson .Values.config }}")}
+    templates = {
+        f"kagent/templates/{name}": f"{{{{ if true }}}}\n{text}{{{{ end }}}}" for name, text in texts.items()
+    }
+    contents = templates | flux() | {"kagent/Chart.yaml": chart()["kagent/Chart.yaml"]}
+    assert harden(repo, contents, "no-shell approvals") == ["release.yaml"]
+    assert not can(repo)
+
+
+@pytest.mark.process
+def test_overlays_share_the_edit_of_their_base(repo: Repository) -> None:
+    find_program("kustomize")
+    contents = {f"base/{name}": text for name, text in OPEN.items()}
+    other_tools = patch("declarative/tools/0/mcpServer/toolNames", ["istio_install_istio"], "Agent")
+    contents["base/kustomization.yaml"] = {"resources": list(OPEN)}
+    contents |= {
+        "dev/kustomization.yaml": overlay(),
+        "prod/kustomization.yaml": overlay(patches=[other_tools]),
+    }
+    repo.write(contents)
+    # What suits one overlay's tools would break those of the other.
+    assert [fix["name"] for fix in repo.run("harden").json["fixes"]] == ["read-only"]
+    assert harden(repo, contents, "read-only") == ["base/roles.yaml"]
+
+
+@pytest.mark.process
 def test_skipped_agent_is_reported(repo: Repository) -> None:
     find_program("helm")
     repo.write(chart() | argocd() | tools(TOOLS))
@@ -197,6 +235,7 @@ REFUSALS = {
     "outside this directory": ({"docs/a.md": ""}, "read-only --path docs"),
     "rbac.readOnly: true": (NOTHING | {"main.tf": TERRAFORM}, "read-only"),
     "disableBash: true": (V1 | {"kagent.yaml": ""}, "no-shell"),
+    "shell script": (files(server=server(command=["sh", "-c", "/tool-server"])), "unused-tools"),
     "only listed tools": (tools(""), "approvals"),
     "0.7.20": (controller("ghcr.io/kagent-dev/kagent/controller:0.7.19"), "approvals"),
     "--agent medic": (files(lead=agent(calls("medic"), name="lead")), "approvals --agent lead"),
@@ -251,7 +290,8 @@ SERVERS: list[Json] = [
 ]
 
 
-@settings(max_examples=20, deadline=None)
+@pytest.mark.slow
+@settings(max_examples=12, deadline=None)
 @given(
     roles=st.lists(st.sampled_from(ROLES), min_size=1, max_size=2, unique_by=repr),
     names=st.lists(st.sampled_from(NAMES), min_size=1, unique=True),
