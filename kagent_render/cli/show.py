@@ -100,7 +100,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
         profiles = (profile for project in projects for profile in project.profiles)
         for line in format_claim_templates(profiles) if has_paths else ():
             click.echo(printable(line))
-        if has_paths and (arguments or options.verbose):
+        if has_paths and (arguments or options.verbose) and not options.reads_cluster:
             from kagent_render.harden.trial import suggest_fixes  # slow to import
 
             names = {f"{agent['namespace']}/{agent['name']}" for agent in agents if agent["abilities"]}

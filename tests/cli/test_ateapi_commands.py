@@ -66,6 +66,7 @@ def test_covers_every_project_command() -> None:
         "watch",
         "completion",
         "add-skill",
+        "harden",
     }  # tested elsewhere
 
 

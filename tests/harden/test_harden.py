@@ -78,6 +78,13 @@ def test_dry_run_prints_a_patch_that_git_applies(repo: Repository) -> None:
     assert not can(repo)
 
 
+def test_patch_hides_credentials(repo: Repository) -> None:
+    key = "sk-proj-" + "a1B2" * 12
+    repo.write(OPEN | files(server=server(env=[{"name": "OPENAI_API_KEY", "value": key}])))
+    text = repo.run("harden", "unused-tools", "--dry-run").out
+    assert ("OPENAI_API_KEY" in text, key in text) == (True, False)
+
+
 def test_line_endings_and_comments_are_kept(repo: Repository) -> None:
     text = "\ufeff# Why\n" + to_yaml([ADMIN]).replace("cluster-admin", "cluster-admin   # for now")
     assert harden(repo, OPEN | {"roles.yaml": text.replace("\n", "\r\n")}, "read-only") == ["roles.yaml"]
