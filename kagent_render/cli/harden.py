@@ -35,16 +35,16 @@ _JSON_KEYS = ("name", "removes", "narrows", "breaks", "limits", "prune", "notes"
 
 @click.command(cls=Command)
 @click.argument("names", nargs=-1, type=click.Choice(list(RECIPES)), metavar="[NAME]...")
-@click.option("--dry-run", is_flag=True, help="Print the patch, and write nothing.")
+@click.option("--dry-run", is_flag=True, help="Only print the patch.")
 @click.option("--agent", "agents", multiple=True, metavar="AGENT", help="Limit `approvals` to these agents.")
 @click.option("--edit-in", multiple=True, metavar="NAMESPACE", help="With `read-only`, keep `edit` there.")
 @shared_options(path_option, offline_option, charts_option, formats=("text", "json"))
 def command(
     options: CliOptions, names: Sequence[str], dry_run: bool, agents: Sequence[str], edit_in: Sequence[str]
 ) -> None:
-    """List the fixes that take abilities from agents, or write the named ones.
+    """List the fixes that apply, or write those named.
 
-    NAME is `read-only`, `approvals`, `unused-tools` or `no-shell`. Each is tried in memory first.
+    NAME is `read-only`, `approvals`, `unused-tools` or `no-shell`.
     """
     if names and ((agents and "approvals" not in names) or (edit_in and "read-only" not in names)):
         raise click.UsageError("`--agent` applies only to `approvals`, and `--edit-in` only to `read-only`")

@@ -16,7 +16,7 @@ COMMANDS = {
     "Review": {
         "diff": "Show what a change lets agents do",
         "show": "Show what agents can do, and why",
-        "harden": "List or write fixes that take abilities from agents",
+        "harden": "Take abilities from agents",
         "graph": "Show the dependencies of agents, or the users of an object",
     },
     "Compile": {

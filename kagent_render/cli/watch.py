@@ -44,7 +44,7 @@ _NOT_TEMPORARY = watchfiles.DefaultFilter()
 @click.option("--check", "locked", is_flag=True, help="Run `check` instead of `render` on each change.")
 @click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 def command(options: CliOptions, keep_going: bool) -> None:
-    """Render PATH, then render it again whenever an input file changes.
+    """Render PATH now and whenever an input file changes.
 
     If an edit is invalid, the error is printed and the output is left unchanged. Press Ctrl-C to stop.
     """
