@@ -59,7 +59,7 @@ def command(
 ) -> None:
     """Render a commit and store the output on a separate branch.
 
-    This renders HEAD, or the revision given by `--rev`, and does not touch the working tree or the index. It
+    This renders HEAD, or `--rev`, and does not touch the working tree or the index. It
     commits only if the output changed. With `--locked`, it exits with 1 instead of committing.
     """
     if options.offline and remote is not None:

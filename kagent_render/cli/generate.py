@@ -46,7 +46,7 @@ FORMATS = ("yaml", "json")
 def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool, parameters: bool) -> None:
     """Verify the committed output and print its Kubernetes objects.
 
-    This runs the same checks as `check --frozen` and never uses the network. If the output is stale, missing
+    This runs `check --frozen` and never uses the network. If the output is stale, missing
     or edited, it prints no objects and exits with 1.
     """
     if discover + parameters + argocd > 1:

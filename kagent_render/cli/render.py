@@ -59,7 +59,7 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     """Compile the agents in PATH and write their locks, manifests and kustomizations.
 
     If any agent fails, nothing is written unless you pass `--keep-going`. With `--staged`, the command reads
-    the Git index, writes to the working tree and lists the files that you still need to stage.
+    the Git index, writes to the working tree and lists the files to stage.
     """
     if options.locked:
         sys.exit(run_check(options))

@@ -50,7 +50,7 @@ _WRITTEN_STATES = {
 @click.option("--check", is_flag=True, help="Do not write; exit with 1 if the vendored files are outdated.")
 @click.option("--repair", is_flag=True, help="Fetch damaged artifacts again and verify their digests.")
 def command(options: CliOptions, check: bool, repair: bool) -> None:
-    """Copy the artifacts that the manifests reference into `.kagent/artifacts`.
+    """Copy the referenced artifacts into `.kagent/artifacts`.
 
     Adds missing artifacts and removes unused ones. If any artifact cannot be fetched or does not match its
     pinned digest, nothing is written.

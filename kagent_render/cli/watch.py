@@ -46,7 +46,7 @@ _NOT_TEMPORARY = watchfiles.DefaultFilter()
 def command(options: CliOptions, keep_going: bool) -> None:
     """Render PATH now and whenever an input file changes.
 
-    If an edit is invalid, the error is printed and the output is left unchanged. Press Ctrl-C to stop.
+    An invalid edit prints an error and changes nothing. Press Ctrl-C to stop.
     """
     options = dataclasses.replace(options, path=options.path.resolve())
     received: list[int] = []

@@ -153,7 +153,7 @@ color_option = output_section(
     metavar="WHEN",
     help="Use color: auto, always or never.",
 )
-path_option = option_section("Options")(
+path_option = option_section("Input")(
     "--path",
     type=click.Path(file_okay=False, path_type=Path),
     default=".",
