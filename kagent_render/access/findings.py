@@ -75,6 +75,8 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
             held = (grant for old in old_profiles for grant in old_grants[old][rule])
             shared, gains = Baseline(grant for grant in held if not grant.is_per_agent), []
             for profile, grants in access.grants.items():
+                if any(old_grants[old][rule] == grants[rule] for old in comparison.earlier[profile]):
+                    continue  # Most agents are unchanged.
                 own = Baseline(
                     grant for old in comparison.earlier[profile] for grant in old_grants[old][rule]
                 )

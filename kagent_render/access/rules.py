@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final
+from typing import Final, ParamSpec, TypeVar
 
 from kagent_render.access.entrances import list_entrances, read_guards, read_installation
 from kagent_render.access.environments import Environment, read_destination
@@ -43,6 +43,9 @@ from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.references import is_installation
 from kagent_render.sources.routes import find_addresses, matches_selector, pod_template
 
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
 _CONVERSATIONS: Final = "the conversations"
 _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/.*")
 """kagent's own images. Its users trust them already, and their names change between its releases."""
@@ -60,6 +63,11 @@ _RESTRICTIONS: Final = {
     "allowPrivilegeEscalation": False,
 }
 """The fields of a `securityContext` that take away what a container has by default."""
+
+
+def _shared(find: Callable[_P, Iterable[_T]]) -> Callable[_P, Sequence[_T]]:
+    """Cache what a generator yields, because many agents share one model, server or Harness."""
+    return lru_cache(maxsize=256)(lambda *args, **kwargs: tuple(find(*args, **kwargs)))
 
 
 # ability
@@ -130,6 +138,7 @@ def _name_host(connection: Connection) -> str:
     return f"{host}:{port[1]}" if port and port[1] not in ("80", "443") else host
 
 
+@_shared
 def _list_addresses(pod: Pod) -> Iterator[Connection]:
     """Yield the addresses outside the Pod that its variables, arguments and ConfigMaps hold."""
     settings = [setting for container in pod.containers for setting in pod.list_settings(container)]
@@ -173,16 +182,17 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         for connection in _list_addresses(pod):
             yield from _send(connection._replace(tokens=[_CONVERSATIONS]), environment)
     yield from _list_chart_secrets(profile)
-    yield from _list_state_locations(profile)
-
-
-def _list_state_locations(profile: Profile) -> Iterator[Grant]:
-    # A snapshot holds a sandbox's memory, and the controller and the tools URL receive its messages.
     for holder in filter(None, [profile.project.config, *(pod.document for pod in profile.pods)]):
-        for at, text in walk_fields(holder.value):
-            if at[-1] in ("snapshotLocation", "toolsUrl") or at[-2:] == ("snapshotPolicy", "location"):
-                place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
-                yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
+        yield from _list_state_locations(holder)
+
+
+@_shared
+def _list_state_locations(holder: Document) -> Iterator[Grant]:
+    # A snapshot holds a sandbox's memory, and the tools URL receives its messages to sub-agents.
+    for at, text in walk_fields(holder.value):
+        if at[-1] in ("snapshotLocation", "toolsUrl") or at[-2:] == ("snapshotPolicy", "location"):
+            place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
+            yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
 
 
 def _list_chart_secrets(profile: Profile) -> Iterator[Grant]:
@@ -261,7 +271,7 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
             yield Grant((secret.title, freeze([backend, item])), secret.title, text, path)
 
 
-@lru_cache(maxsize=256)  # Many agents share one model or server.
+@_shared
 def _list_model_credentials(model: Document, namespace: str, environment: Environment) -> list[Grant]:
     spec = as_mapping(model.value.get("spec"))
     name = str(spec.get("provider") or "OpenAI")
@@ -287,7 +297,7 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
     return grants
 
 
-@lru_cache(maxsize=256)
+@_shared
 def _list_server_credentials(server: Server, environment: Environment) -> list[Grant]:
     grants = list(_list_gateway_credentials(server.route.objects[1:], environment))
     for pod in server.pods:
@@ -308,6 +318,7 @@ def _list_gateway_credentials(hops: Iterable[Document], environment: Environment
                 yield from _list_origins(secret, environment)
 
 
+@_shared
 def _list_pod_credentials(pod: Pod) -> Iterator[Grant]:
     for secret in list_secrets(pod.document, pod.namespace):
         at, place = secret.step.field, pod.name or "the agent's Pod"
@@ -378,7 +389,7 @@ def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
             yield from [(setting.value, setting.step)] if setting.value else ()
 
 
-@lru_cache(maxsize=256)
+@_shared
 def _list_server_grants(server: Server, environment: Environment) -> list[Grant]:
     grants: list[Grant] = []
     unplaced = list(server.accounts)
@@ -411,6 +422,7 @@ def _own(holder: str, value: Hashable, text: str, *path: Step) -> Grant:
     return Grant((holder, value), holder, text, path, is_per_agent=not holder)
 
 
+@_shared
 def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
     """Yield what a Pod runs and may do. With `is_opaque`, the settings of its unknown programs count too."""
     settings = list(pod.list_configuration()) if is_opaque and not pod.programs else []
@@ -573,7 +585,7 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
         yield Grant((namespace, target, way), subject, text, steps, extent=extent, guards=guards | proxy)
 
 
-@lru_cache(maxsize=256)
+@_shared
 def _list_server_exposure(server: Server, environment: Environment) -> list[Grant]:
     route, grants = server.route, list[Grant]()
     services = list(route.dead_ends)
@@ -701,19 +713,28 @@ def _list_hidden_text(profile: Profile) -> Iterator[Grant]:
     """Grant invisible characters that the model would read in a prompt, a description, a pin or a skill."""
     if profile.document is None:
         return
-    texts = []
     for document in profile.documents:
-        for key in ("spec", "data"):
-            texts += [(text, document, at) for at, text in walk_fields(document.value.get(key), (key,))]
-    others = list(profile.project.skill_texts.get((profile.namespace, profile.name), ()))
+        yield from _list_hidden_fields(document)
+    texts = list(profile.project.skill_texts.get((profile.namespace, profile.name), ()))
     for server in profile.servers:
-        others += walk_strings([dict(tool.definition) for tool in server.pinned.values()])
-    texts += [(text, profile.document, ("spec",)) for text in others]
-    for text, document, at in texts:
-        # A message can be spread over many short runs, so they are compared together.
-        if runs := list_hidden_runs(text):
-            message = f"reads invisible text: {reveal(''.join(runs))[:200]}"
-            yield Grant(tuple(runs), "", message, (step_at(document, *at),), is_per_agent=True)
+        texts += walk_strings([dict(tool.definition) for tool in server.pinned.values()])
+    for text in filter(list_hidden_runs, texts):
+        yield _grant_hidden_text(text, step_at(profile.document, "spec"))
+
+
+@_shared
+def _list_hidden_fields(document: Document) -> Iterator[Grant]:
+    for at, text in walk_fields({key: document.value.get(key) for key in ("spec", "data")}):
+        if list_hidden_runs(text):
+            yield _grant_hidden_text(text, step_at(document, *at))
+
+
+def _grant_hidden_text(text: str, step: Step) -> Grant:
+    # A message can be spread over many short runs, so they are compared together.
+    runs = list_hidden_runs(text)
+    return Grant(
+        tuple(runs), "", f"reads invisible text: {reveal(''.join(runs))[:200]}", (step,), is_per_agent=True
+    )
 
 
 def _list_unread(profile: Profile) -> Iterator[Grant]:
@@ -727,18 +748,18 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
             step = Step(gap.remedy, place=SourcePosition(gap.path, gap.line, 1))
             yield Grant(digest, gap.path, f"was not reviewed: {gap.message}", (step,))
     for document, namespace in profile.documents.items():
-        ref, step = document.ref, step_at(document, "spec")
-        if not ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
-            continue
-        unknown = read_unknown_fields(v0.as_v1alpha2(document)) if is_input(document) else document.value
-        for key, value in as_mapping(unknown.get("spec")).items():
-            text = f"has a setting in `spec.{key}` whose effect is unknown"
-            yield Grant(
-                (ref.kind, namespace, ref.name, key, freeze(value)),
-                step.text,
-                text,
-                (step_at(document, "spec", key),),
-            )
+        if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
+            yield from _list_unknown_fields(document, namespace)
+
+
+@_shared
+def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
+    unknown = read_unknown_fields(v0.as_v1alpha2(document)) if is_input(document) else document.value
+    for key, value in as_mapping(unknown.get("spec")).items():
+        step, text = step_at(document, "spec", key), f"has a setting in `spec.{key}` whose effect is unknown"
+        yield Grant(
+            (document.ref.kind, namespace, document.ref.name, key, freeze(value)), step.text, text, (step,)
+        )
 
 
 RULES: Final[Mapping[str, Callable[[Profile], Iterable[Grant]]]] = {

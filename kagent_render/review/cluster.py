@@ -14,9 +14,10 @@ from kagent_render.pipeline.inventory import open_view, select_cluster
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.review import topics
 from kagent_render.review.abilities import compare_abilities
-from kagent_render.review.changes import Change, ChangeKind, Effect
+from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.diff import load_version
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, Unreviewed
+from kagent_render.review.topics import Effect
 from kagent_render.sources.cluster import CUSTOM_GROUPS, Kubectl
 
 

@@ -247,4 +247,4 @@ def yaml_diff(old: Any, new: Any) -> tuple[str, ...]:
         yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=10**6) if value else ""
         for value in (old, new)
     ]
-    return config_diff(*texts)
+    return config_diff(texts[0], texts[1])

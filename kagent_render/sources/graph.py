@@ -245,7 +245,7 @@ class ObjectGraph:
     def list_attached(self, document: Document) -> Iterator[Document]:
         """Yield the ways in to a Service, a server or an agent, and the NetworkPolicies for its Pods."""
         namespace, pod = document.ref.namespace or "", _describe_pods(document)
-        if document.ref.kind in ("Service", "MCPServer") or is_agent(document):
+        if document.ref.kind in ("Service", "MCPServer") or (pod and is_agent(document)):
             for chain in self.list_ways_in(namespace, document.ref.name or ""):
                 yield from (chain[-1], *self.list_guards(chain[-1]))
         for policy in self.routes.find(namespace, "network policy") if pod else ():

@@ -308,7 +308,9 @@ class _Tracer:
         labels = re.sub(r"\.svc(\..*)?$", "", host).split(".")
         # `tools.ops` is a Service, whereas `example.com` is not. Public servers use HTTPS.
         is_short_name = len(labels) == 2 and (scheme != "https" or self._find("", "in namespace", labels[1]))
-        if len(labels) == 1:
+        if host == "localhost":
+            self._route.external_hosts.append(host)
+        elif len(labels) == 1:
             yield from self._resolve_reference({"name": host}, request)
         elif ".svc." in f"{host}." or (is_short_name and not routes and "${" not in host):
             yield from self._resolve_reference({"name": labels[-2], "namespace": labels[-1]}, request)
