@@ -19,7 +19,8 @@ that a kagent in the repository runs every MCPServer and logs in to every Remote
 {rows}
 
 Everything else passes, and [the review](review.md) still shows it: prompts, image tags, rotations, sync
-options, annotations, the controller's internals, and an agent's variables that hold no address.
+options, annotations, the controller's internals, and an agent's variables that hold no address. So does
+any edit inside a Secret, such as a placeholder for a vault, and another port behind an existing route.
 
 ## What covers a grant
 

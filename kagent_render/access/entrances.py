@@ -12,8 +12,9 @@ from typing import Final, NamedTuple
 from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
 from kagent_render.access.steps import Guard, Step, freeze, step_at
+from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.manifests.objects import get_field, get_list, walk_fields
+from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.parsing import parse_values
 from kagent_render.sources.references import is_installation
@@ -21,11 +22,14 @@ from kagent_render.sources.routes import pod_template
 
 _GUARD_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
-    r"|snippet|internal|scheme|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
+    r"|snippet|internal|scheme|github.(org|team|user)|gatewayClass"
+    r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
-_BYPASS_NAME: Final = re.compile(r"(?i)skip.auth|trusted.ip|satisfy|enable-global-auth|funnel")
-"""Matches those that let callers past a guard, so that adding one is a new way in."""
+_BYPASS: Final = re.compile(
+    r"(?is)[^=]*(skip.auth|trusted.ip|satisfy|enable-global-auth|funnel).*|.*=internet-facing"
+)
+"""Matches `NAME=VALUE` for those that let more callers in, so that adding one is a new way in."""
 _ROUTINE_FEATURE: Final = re.compile(
     r"(?i)target.*|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
     r"|compress(ion)?|tcpKeepalive|healthCheck|connection|loadBalancer|circuitBreaker"
@@ -92,7 +96,7 @@ class Entrance(NamedTuple):
 
     Attributes:
         way: A host with its gateway, or the type of a Service.
-        paths: The URL paths that lead in. `*` stands for all.
+        paths: The URL paths that lead in. `*` matches any text.
         steps: The objects that a request passes, starting from the outside.
     """
 
@@ -112,11 +116,13 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
         if not ways:
             continue
         inside = graph.routes.trace(f"{name}.{namespace}.svc", namespace).objects
-        guards = read_guards(environment, [*chain, *inside, *graph.routes.list_gateways(chain[-1])])
+        hops = [*chain, *inside, *graph.routes.list_gateways(chain[-1])]
+        # If the Service is not in Git, any of the mesh policies in its namespace may select its Pods.
+        guards = read_guards(environment, hops, [] if inside else graph.routes.find(namespace, "mesh policy"))
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
         for document in chain:
             for setting in _list_settings(document, environment):
-                if _BYPASS_NAME.search(setting.name):
+                if _BYPASS.fullmatch(f"{setting.name}={setting.value}"):
                     yield Entrance(f"{ways[0]} by {setting.name}", frozenset([setting.value]), guards, steps)
         for paths, filters in _list_rules(chain[-1], backend):
             for way in ways:
@@ -136,10 +142,15 @@ def _list_ways(document: Document, backend: str, environment: Environment) -> It
         # A tunnel connects outwards, so it needs no Service.
         if re.search("cloudflared|tunnel", f"{document.ref.name} {pod_template(document)}"):
             yield f"the tunnel {document.ref.name}"
+    elif kind == "VirtualService" and get_list(spec, "gateways") in ([], ["mesh"]):
+        return  # It only shapes requests inside the mesh.
     elif not kind.endswith(("Backend", "Policy", "Gateway")):
         gateways = [spec.get("ingressClassName") or annotations.get("kubernetes.io/ingress.class")]
         gateways += [*get_list(spec, "gateways"), *get_list(spec, "entryPoints")]
-        gateways += (get_field(parent, "name") for parent in get_list(spec, "parentRefs"))
+        for parent in get_list(spec, "parentRefs"):
+            gateways.append(
+                f"{get_field(parent, 'namespace') or document.ref.namespace}/{get_field(parent, 'name')}"
+            )
         hosts = _list_hosts(document, backend)
         for gateway in () if hosts else environment.graph.routes.list_gateways(document):
             hosts += _list_hosts(gateway, backend)
@@ -156,55 +167,79 @@ def _list_hosts(document: Document, backend: str) -> list[str]:
         ):
             continue  # This rule is for another application.
         if re.search(r"^spec\.(\w+\.)?(hosts?|hostnames?|fqdn|match)$|\.fqdn$", format_pattern(at)):
-            (certified if "tls" in at else hosts).append(text)
+            (certified if "tls" in at else hosts).extend(
+                re.findall(r"Host\w*\(`(.*?)`", text) if at[-1] == "match" else [text]
+            )
     return hosts or certified
 
 
 def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str], frozenset[Guard]]]:
     """Yield the paths and the guards of each rule of a route that leads to a backend."""
     rules = []
-    for rule in (*get_list(route.value, "spec", "rules"), *get_list(route.value, "spec", "routes")):
-        rules += get_list(rule, "http", "paths") or [rule]
-    rules = [rule for rule in rules if freeze(backend) in freeze(rule)]
-    for rule in rules or [None]:
-        matches = [get_field(match, "path", "value") for match in get_list(rule, "matches")]
-        paths = {str(path or "").rstrip("/") or "*" for path in matches or [get_field(rule, "path")]}
+    for key in ("rules", "routes", "http"):
+        for rule in get_list(route.value, "spec", key):
+            rules += get_list(rule, "http", "paths") or [rule]
+    rules = [rule for rule in rules if re.search(rf'"{re.escape(backend)}[".]', freeze(rule))]
+    for rule in rules or [route.value.get("spec")]:
+        matches = re.findall(r"Path\w*\(`(.*?)`", str(get_field(rule, "match")))  # Traefik's form
+        for match in get_list(rule, "matches") + get_list(rule, "match"):
+            matches.append(
+                get_field(match, "path", "value") or next(walk_strings(get_field(match, "uri")), "")
+            )
+        paths = {f"{str(path or '').rstrip('/*')}/*" for path in matches or [get_field(rule, "path")]}
         filters = list(get_list(rule, "middlewares"))
         for entry in get_list(rule, "filters"):
             filters += filter(None, [get_field(entry, "extensionRef"), get_field(entry, "externalAuth")])
-        step = Step(f"a filter of {route.ref.kind} {route.ref.name}", route, ("spec",))
+        # A route that names no listener is served by all of them.
+        listeners = [
+            get_field(parent, "sectionName") for parent in get_list(route.value, "spec", "parentRefs")
+        ]
+        filters += [sorted(set(map(str, listeners)))] if listeners and all(listeners) else []
+        step = Step(f"a filter or the listener of {route.ref.kind} {route.ref.name}", route, ("spec",))
         yield frozenset(paths), frozenset(Guard(freeze(entry), step) for entry in filters)
 
 
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
     """Yield the annotations of a route or Service, or the options of a login proxy."""
+    at: FieldPath
     if not pod_template(document):
         for at in (("metadata", "annotations"), ("spec", "infrastructure", "annotations")):
             for key, value in as_mapping(get_field(document.value, *at)).items():
                 yield Setting(f"annotation {key}", str(value), step_at(document, *at, key))
-        if ranges := get_field(document.value, "spec", "loadBalancerSourceRanges"):
-            yield Setting("loadBalancerSourceRanges", freeze(ranges), step_at(document, "spec"))
+        for at in (("spec",), ("spec", "virtualhost")):
+            for key, value in as_mapping(get_field(document.value, *at)).items():
+                if key in ("loadBalancerSourceRanges", "gatewayClassName", "authorization", "ipAllowPolicy"):
+                    yield Setting(key, freeze(value), step_at(document, *at, key))
     elif "auth" in (document.ref.name or ""):
         pod = read_pod(document, document.ref.namespace or "", environment)
         yield Setting("the authentication", "", pod.step())
         for container in pod.containers:
             yield from pod.list_settings(container)
+        for setting in pod.list_configuration():
+            options = re.findall(r"(?m)^(\w+) *= *(\[[^\]]*\]|.*)", setting.value)
+            yield from [Setting(name, value, setting.step) for name, value in options] or [setting]
 
 
-def read_guards(environment: Environment, hops: Sequence[Document]) -> frozenset[Guard]:
-    """Return what restricts the requests that pass through some objects."""
-    guards, policies = set(), []
+def read_guards(
+    environment: Environment, hops: Sequence[Document], policies: Sequence[Document] = ()
+) -> frozenset[Guard]:
+    """Return what restricts the requests that pass through some objects, and any further `policies`."""
+    guards, policies = set(), list(policies)
     for hop in hops:
         policies += environment.graph.list_guards(hop)
         for name, value, step in _list_settings(hop, environment):
-            if _GUARD_NAME.search(name) and not _BYPASS_NAME.search(name):
-                guards.add(Guard((name, value), step._replace(text=f"{name} of {step.text}")))
+            if _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
+                # Each of a list of middlewares is a guard, whereas a longer list of addresses admits more.
+                for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
+                    guards.add(Guard((name, part.strip()), step._replace(text=f"{name} of {step.text}")))
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.
     if environment.assumed.isdisjoint(hops):
         policies = [policy for policy in policies if policy not in environment.assumed]
     for policy in policies:
         guards.update(_list_features(policy, ("spec",)))
+        if policy.ref.kind == "AuthorizationPolicy":  # Even one without rules denies all that is not allowed.
+            guards.add(Guard("denies by default", step_at(policy, "kind")))
     return frozenset(_merge_allow_lists(guards))
 
 

@@ -10,14 +10,15 @@ import posixpath
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
+from itertools import permutations
 from typing import Final
 
 from kagent_render.access.rbac import Rbac
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import get_field, is_primary
-from kagent_render.sources.checkout import parent_paths
+from kagent_render.sources.checkout import is_within, parent_paths
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Source, split_words
@@ -70,6 +71,7 @@ class _Stack:
     """The sources that one root, such as a Flux root, an overlay or a loose file, deploys to one cluster.
 
     Attributes:
+        sources: Each with the name by which it is recognized in another version.
         objects: The objects that matter to agents.
         deployers: The names of its Flux and Argo CD objects.
         assumed: The objects that may not be deployed. They never displace those that are.
@@ -77,7 +79,7 @@ class _Stack:
 
     name: str
     destination: str
-    sources: list[Source] = field(default_factory=list)
+    sources: dict[Source, str] = field(default_factory=dict)
     objects: dict[_Name, Document] = field(default_factory=dict)
     deployers: set[_Name] = field(default_factory=set)
     assumed: set[Document] = field(default_factory=set)
@@ -145,13 +147,17 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
     start = [document for document in inventory.objects if is_primary(document) or is_installation(document)]
     relevant = set(inventory.graph.follow(start))
     stacks: dict[tuple[str, bool], _Stack] = {}
+    find_kustomization = cache(inventory.checkout.find_kustomization)
+    directories = _find_loose_roots(inventory, relevant)
     for source in inventory.sources:
         root, destination = _name_root(source.chain[0], find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
-        is_assumed = _is_left_out(source.chain[0], inventory)
-        stack = stacks.setdefault((name, is_assumed), _Stack(name, ""))
+        is_assumed = _is_left_out(source.chain[0], inventory, find_kustomization)
+        places = [name, *parent_paths(name)] if source.chain[0].is_plain else []
+        group = next((place for place in places if place in directories), name)
+        stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
         stack.destination = stack.destination or destination
-        stack.sources.append(source)
+        stack.sources[source] = name
         if is_assumed:
             stack.assumed.update(source.objects)
             continue
@@ -166,6 +172,20 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
         if stack.is_loose:
             stack.assumed.update(stack.objects.pop(name) for name in built & stack.objects.keys())
     return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
+
+
+def _find_loose_roots(inventory: Inventory, relevant: set[Document]) -> set[str]:
+    """Return the paths at which loose copies of one object part ways, such as `envs/dev` and `envs/prod`."""
+    copies: dict[_Name, set[str]] = {}
+    for source in inventory.sources:
+        for document in relevant.intersection(source.objects) if source.is_plain else ():
+            copies.setdefault(_name(document), set()).add(source.path)
+    roots = set()
+    for paths in copies.values():
+        for path, other in permutations(paths, 2):
+            own = [place for place in (path, *parent_paths(path)) if not is_within(other, place)]
+            roots.add(own[-1])
+    return roots
 
 
 def _name(document: Document) -> _Name:
@@ -194,10 +214,10 @@ def read_destination(source: Source) -> str:
     return destination
 
 
-def _is_left_out(root: Source, inventory: Inventory) -> bool:
+def _is_left_out(root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]) -> bool:
     """Return whether the kustomization beside a source, or beside its directory, does not include it."""
     for depth, directory in enumerate(list(parent_paths(root.path))[:2]):
-        neighbor = inventory.checkout.find_kustomization(directory)
+        neighbor = find_kustomization(directory)
         if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
             continue
         if root.is_plain and depth == 0:
@@ -213,8 +233,8 @@ def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Env
     """Combine stacks. If several define an object, the first one wins."""
     environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
     for stack in sorted(members, key=lambda member: bool(member.assumed) and not member.objects):
+        environment.stacks |= stack.sources
         for source in stack.sources:
-            environment.stacks[source] = stack.name
             for document in source.objects if source.is_built else ():
                 is_overridden = _name(document) in defined and _name(document) in stack.objects
                 if not is_overridden and document not in environment.sources:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
+from fnmatch import fnmatchcase
 from functools import lru_cache
 
 from kagent_render.access.profiles import ToolPower
-from kagent_render.access.rbac import ANY, EVERYTHING, Permissions
+from kagent_render.access.rbac import EVERYTHING, Permissions
 from kagent_render.access.steps import Guard, Step
 
 
@@ -21,13 +22,13 @@ class Grant:
         subject: What the grant is about, such as `server shop/tools`. It starts the sentence of a finding.
         text: The rest of that sentence. Neither of the two decides anything.
         path: The manifests that lead to the grant.
-        namespace: Where it applies: a namespace, `*` for all, or empty if it is not about the cluster.
+        scope: Where it applies: a namespace, a host or a URL path, in which `*` matches any text.
         extent: How far it goes there, such as which objects can be deleted.
         guards: What restricts it.
         assumptions: What had to be assumed, because the repository does not say.
         is_indirect: Whether it takes an escalation, or a shell that bypasses a tool list.
         is_per_agent: Whether it belongs to one agent. Otherwise all agents of the environment share it.
-        is_harmless: Whether having it is no gain, so that only the loss of a guard is.
+        is_only_guards: Whether having it is no gain, so that only the loss of a guard is.
         tool_power: For an ability, the tool that gives it.
     """
 
@@ -35,13 +36,13 @@ class Grant:
     subject: str = field(compare=False)
     text: str = field(compare=False)
     path: tuple[Step, ...] = field(compare=False)
-    namespace: str = ""
+    scope: str = ""
     extent: Permissions = EVERYTHING
     guards: frozenset[Guard] = frozenset()
     assumptions: frozenset[Hashable] = frozenset()
     is_indirect: bool = False
     is_per_agent: bool = False
-    is_harmless: bool = False
+    is_only_guards: bool = False
     tool_power: ToolPower | None = field(default=None, compare=False)
 
 
@@ -56,7 +57,7 @@ class Baseline:
     def subtract(self, grant: Grant) -> Grant | None:
         """Return the part of a grant that goes beyond the baseline, or None if all of it is covered."""
         held = self._by_value[grant.value]
-        if grant in held or (grant.is_harmless and not self._list_comparable(grant)):
+        if grant in held or (grant.is_only_guards and not self._list_comparable(grant)):
             return None
         # Adding a guard is safe. Changing one is not, since we do not evaluate what it lets through.
         extents = [old.extent for old in self._list_comparable(grant) if old.guards <= grant.guards]
@@ -78,7 +79,7 @@ class Baseline:
             if not old.assumptions <= grant.assumptions:
                 continue
             # All namespaces include each one, but not the empty one of a grant outside the cluster.
-            if old.namespace == grant.namespace or (old.namespace == ANY and grant.namespace):
+            if old.scope == grant.scope or (grant.scope and fnmatchcase(grant.scope, old.scope)):
                 comparable.append(old)
         return comparable
 

@@ -154,7 +154,11 @@ def _split(name: str, value: object, step: Step) -> Iterator[Setting]:
         for key, part in value.items():
             yield Setting(f"setting {name}: {key}", freeze(part), step)
     else:
-        yield Setting(f"setting {name}", re.sub(r"(?m)^\s*(#.*)?\n", "", f"{value}\n").strip(), step)
+        yield Setting(
+            f"{'variable' if name.isupper() else 'setting'} {name}",
+            re.sub(r"(?m)^\s*(#.*)?\n", "", f"{value}\n").strip(),
+            step,
+        )
 
 
 def read_pod(document: Document, namespace: str, environment: Environment) -> Pod:
@@ -165,9 +169,7 @@ def read_pod(document: Document, namespace: str, environment: Environment) -> Po
         at = v0.deployment_field(document)
     spec = as_mapping(pod_template(document).get("spec"))
     if spec:
-        # Agents call a Service, so the Deployment behind it may be renamed.
-        services = [service.ref.name or "" for service in environment.graph.list_services(document)]
-        name = f"server {namespace}/{min(services, default=ref.name)}"
+        name = f"server {namespace}/{ref.name}"
     else:
         # These kinds mix the settings of their main container with those of the Pod.
         spec = as_mapping(get_field(document.value, *at))

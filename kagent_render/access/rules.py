@@ -21,7 +21,7 @@ from kagent_render.access.known_fields import read_unknown_fields
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
-from kagent_render.access.rbac import ANY, EVERYTHING, Permission
+from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_permissions
 from kagent_render.access.servers import Server, normalize_address
 from kagent_render.access.steps import Guard, Step, freeze, step_at
@@ -47,11 +47,13 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 _CONVERSATIONS: Final = "the conversations"
-_KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/.*")
+_KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/kagent/.*")
 """kagent's own images. Its users trust them already, and their names change between its releases."""
 _LOGGING: Final = re.compile(
-    r"(?i)\b(log(s|ging|level)?|debug|verbose|verbosity|otel|tracing|tz)\b|unbuffered"
+    r"(?i).*(log[-_.]?(level|format|json)\w*|[ _]log|logging|otel_\w+|tracing| tz|unbuffered)=.*"
+    r"|.*[ _-](debug|verbose|verbosity)=(true|false|\d|\S*\*|)"
 )
+"""Matches `NAME=VALUE` for the settings of logs and traces."""
 _READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?=(true|1|)")
 """Matches the usual switch for a server's write tools, if it turns them off."""
 _CLOUD_IDENTITY: Final = re.compile(
@@ -123,8 +125,8 @@ def _list_egress(profile: Profile) -> Iterator[Grant]:
         return
     for connection in (*profile.hosts, *(found for pod in profile.pods for found in _list_addresses(pod))):
         host, path = _name_host(connection), (connection.step,)
-        extent = named_extent("host", ANY if connection.url == ANY else host)
-        yield Grant("host", "", f"can now reach {host}", path, extent=extent, is_per_agent=True)
+        scope = ANY if connection.url == ANY else host
+        yield Grant("host", "", f"can now reach {host}", path, scope, is_per_agent=True)
         for login in connection.login:
             yield Grant((host, login), "", f"can now log in to {host}", path, is_per_agent=True)
 
@@ -143,8 +145,13 @@ def _list_addresses(pod: Pod) -> Iterator[Connection]:
     """Yield the addresses outside the Pod that its variables, arguments and ConfigMaps hold."""
     settings = [setting for container in pod.containers for setting in pod.list_settings(container)]
     for name, value, step in (*settings, *pod.list_configuration()):
+        # The traces of an agent hold its conversations, whereas those of a server are only logging.
+        if name.upper().endswith("NO_PROXY") or (
+            pod_template(pod.document) and _LOGGING.fullmatch(f"{name}=")
+        ):
+            continue
         addresses = find_addresses(value)
-        if re.search(r"(?i)(host|(?<!no_)proxy|endpoint|url|addr(ess)?)$", name):
+        if re.search(r"(?i)(host|proxy|endpoint|url|addr(ess)?)$", name):
             addresses = addresses or re.findall(r"^[\w-]+\.[\w.:-]+", value)
         for address in addresses:
             if not re.match(r"(\w+://)?(localhost|127\.0\.0\.1|0\.0\.0\.0|/)([:/]|$)", address):
@@ -167,7 +174,7 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         yield from _send(connection, environment)
         # The arguments and results of tools deserve TLS even without a login.
         for grant in _send(connection._replace(secrets=(), tokens=["each tool call"]), environment):
-            yield replace(grant, is_harmless=True)
+            yield replace(grant, is_only_guards=True)
     for server in profile.servers:
         yield from _list_server_credentials(server, environment)
     for document, namespace in profile.documents.items():
@@ -181,7 +188,7 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         # An agent's Pod has its conversations, and a proxy or a trace collector receives them.
         for connection in _list_addresses(pod):
             yield from _send(connection._replace(tokens=[_CONVERSATIONS]), environment)
-    yield from _list_chart_secrets(profile)
+    yield from _list_installation_credentials(profile)
     for holder in filter(None, [profile.project.config, *(pod.document for pod in profile.pods)]):
         yield from _list_state_locations(holder)
 
@@ -195,7 +202,12 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
             yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
 
 
-def _list_chart_secrets(profile: Profile) -> Iterator[Grant]:
+def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
+    # The controller can send all calls between agents and tools through a proxy.
+    for controller in filter(pod_template, filter(is_installation, profile.documents)):
+        for _, url, step in read_installation(profile.environment).find("proxyurl"):
+            connection = Connection(url, controller.ref.namespace or "", step, tokens=[_CONVERSATIONS])
+            yield from _send(connection, profile.environment) if url else ()
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):
@@ -218,6 +230,12 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
     # A gateway or an ExternalName Service passes the requests on.
     route = environment.graph.routes.trace(connection.url, connection.namespace)
     hosts = [host, *(route.external_hosts if route.objects else ())]
+    for hop in route.objects:
+        hosts += (
+            f"the provider {name}"
+            for name in as_mapping(get_field(hop.value, "spec", "ai", "provider"))
+            if name not in ("host", "port", "path")
+        )
     if authority := tls.get("caCertSecretRef"):
         hosts.append(f"whoever {authority} certifies as {host}")
     path = (step, *(step_at(hop, "spec") for hop in route.objects if not pod_template(hop)))
@@ -250,8 +268,12 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
         # How the operator logs in to the store does not change what it reads there.
         backend = [store.get("name")]
         for copy in stores:
-            backend += sorted(text for at, text in walk_fields(copy.value.get("spec")) if "auth" not in at)
-        entries = [{key: value for key, value in spec.items() if "refresh" not in key.lower()}]
+            backend += sorted(
+                text
+                for at, text in walk_fields(get_field(copy.value, "spec", "provider"))
+                if "auth" not in at
+            )
+        entries = [{key: value for key, value in spec.items() if not re.search("(?i)refresh|restart", key)}]
         if producer.ref.kind == "ExternalSecret":
             entries = list(get_list(spec, "dataFrom"))
             for entry in get_list(spec, "data"):
@@ -355,7 +377,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
-            yield Grant(("url", url), subject, f"is called at {redact_url(server.url)}", path)
+            yield Grant(("url", url), subject, f"has a new URL at {_name_host(connection)}", path)
             yield Grant(
                 ("headers", server.address),
                 subject,
@@ -363,7 +385,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
                 path,
                 guards=guards,
                 is_per_agent=True,
-                is_harmless=True,
+                is_only_guards=True,
             )
     images = [(skill.url, skill.step) for skill in profile.skills if profile.runs_any_code]
     if (
@@ -438,24 +460,34 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
             )
         for setting in pod.list_settings(container):
             # A command can replace any program. The catalog judges the other options of those that it knows.
-            is_command = setting.name in ("the command", "argument -c") and setting.value != "/tool-server"
+            is_command = (
+                setting.name in ("the command", "argument -c", "argument -m")
+                and setting.value != "/tool-server"
+            )
             if is_command or (is_opaque and not container.program):
                 settings.append(setting)
+    yield from _list_setting_grants(pod, settings, is_opaque=is_opaque)
+    for name, value, step in (*_list_privileges(pod), *_list_cloud_roles(pod.document)):
+        yield _own(pod.name, (name, value), f"has {name}", step)
+    for account in pod.accounts:
+        yield from _list_identities(pod.name, account, pod.environment)
+
+
+def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bool) -> Iterator[Grant]:
     guards = set(_list_restrictions(pod))
     for name, value, step in settings:
         if _READ_ONLY.fullmatch(f"{name}={value}"):
             guards.add(Guard("read-only", step._replace(text=name)))
-        elif not _LOGGING.search(name.replace("_", " ")):
+        elif not _LOGGING.fullmatch(f"{name}={value}"):
             # The version of a package is like the tag of an image.
-            unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}|latest)(?=\s|$)", "", value)
+            unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}([a-z-][\w.]*)?|latest)(?=\s|$)", "", value)
             yield _own(pod.name, (name, unversioned), f"has a new value for {name}", step)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
-            guards.update([Guard(name, step._replace(text=name))] if is_opaque else ())
-    yield replace(_own(pod.name, "restrictions", "", pod.step()), guards=frozenset(guards), is_harmless=True)
-    for name, value, step in (*_list_privileges(pod), *_list_cloud_roles(pod.document)):
-        yield _own(pod.name, (name, value), f"has {name} {value}".strip(), step)
-    for account in pod.accounts:
-        yield from _list_identities(pod.name, account, pod.environment)
+            if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(f"{name}="):
+                guards.add(Guard(name, step._replace(text=name)))
+    yield replace(
+        _own(pod.name, "restrictions", "", pod.step()), guards=frozenset(guards), is_only_guards=True
+    )
 
 
 def _list_privileges(pod: Pod) -> Iterator[Setting]:
@@ -473,16 +505,21 @@ def _list_privileges(pod: Pod) -> Iterator[Setting]:
         }
         yield from (Setting(name, "", step) for name, is_set in flags.items() if is_set)
         for capability in get_list(context, "capabilities", "add"):
-            yield Setting("the capability", str(capability), step)
+            yield Setting(f"the capability {capability}", "", step)
     mounts = [mount for container in pod.containers for mount in get_list(container.spec, "volumeMounts")]
     writable = [get_field(mount, "name") for mount in mounts if not get_field(mount, "readOnly")]
     for key in ("volumes", "extraVolumes", "sidecarVolumes"):
         for volume in get_list(pod.spec, key):
             for kind in sorted({"hostPath", "nfs", "csi"} & as_mapping(volume).keys()):
                 place = " ".join(sorted(walk_strings(get_field(volume, "hostPath", "path") or volume[kind])))
-                yield Setting(f"the {kind} volume", place, pod.step(key))
+                # The attributes of other volumes can hold credentials.
+                name = f"the host path {place}" if kind == "hostPath" else f"a new {kind} volume"
+                provider = str(get_field(volume, "csi", "volumeAttributes", "secretProviderClass"))
+                for copy in pod.environment.find("SecretProviderClass", pod.namespace, provider):
+                    place += freeze(copy.value.get("spec"))
+                yield Setting(name, place, pod.step(key))
                 if volume.get("name") in writable:
-                    yield Setting("write access to", place, pod.step(key))
+                    yield Setting(f"write access to {name}", place, pod.step(key))
 
 
 def _list_restrictions(pod: Pod) -> Iterator[Guard]:
@@ -515,14 +552,14 @@ def _list_restrictions(pod: Pod) -> Iterator[Guard]:
 def _list_cloud_roles(document: Document) -> Iterator[Setting]:
     for at, text in walk_fields(document.value):
         if _CLOUD_IDENTITY.fullmatch(str(at[-1])):
-            yield Setting(str(at[-1]), text, step_at(document, *at))
+            yield Setting(f"{at[-1]} {text}", "", step_at(document, *at))
 
 
 def _list_identities(holder: str, account: Account, environment: Environment) -> Iterator[Grant]:
     """Yield the cloud roles of an account, and the unknown objects that may give it any role."""
     for copy in environment.find("ServiceAccount", *account.name):
         for name, value, step in _list_cloud_roles(copy):
-            yield _own(holder, (name, value), f"has {name} {value}", step, account.user)
+            yield _own(holder, (name, value), f"has {name}", step, account.user)
     for document in environment.graph.find_mentions("ServiceAccount", *account.name):
         content = freeze({**document.value, "apiVersion": None, "metadata": None, "status": None})
         text = f"may get any role from {document.ref.kind} {document.ref.name}, which names {account}"
@@ -537,7 +574,7 @@ def _list_roles(holder: str, accounts: Iterable[Account]) -> Iterator[Grant]:
             for power in list_direct_powers(bound, EVERYTHING):
                 yield replace(
                     _own(holder, power.ability, text, account.user, *describe_role(bound)),
-                    namespace=power.namespace,
+                    scope=power.namespace,
                     extent=power.extent,
                     assumptions=power.assumptions,
                     is_indirect=power.is_indirect,
@@ -579,10 +616,10 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
     target = name.replace("kagent-oauth2-proxy", "kagent-ui")
     proxy = frozenset([Guard("proxy", Step(name))] if target != name else ())
     for way, paths, guards, steps in list_entrances(environment, namespace, name):
-        extent = frozenset(Permission("use", "path", path) for path in paths)
         subject = f"Service {namespace}/{target}".replace(" /", " ")
         text = f"can be reached through {way}"
-        yield Grant((namespace, target, way), subject, text, steps, extent=extent, guards=guards | proxy)
+        for path in sorted(paths):
+            yield Grant((namespace, target, way), subject, text, steps, path, guards=guards | proxy)
 
 
 @_shared
@@ -599,7 +636,7 @@ def _list_server_exposure(server: Server, environment: Environment) -> list[Gran
     for end in (*route.external_hosts, *route.dead_ends, *(pod.name for pod in server.pods)):
         subject, path = f"the route to server {server.name}", (server.origin,)
         grants.append(
-            Grant(("route", end), subject, "", path, guards=guards, is_per_agent=True, is_harmless=True)
+            Grant(("route", end), subject, "", path, guards=guards, is_per_agent=True, is_only_guards=True)
         )
     return grants
 
@@ -685,7 +722,7 @@ def _list_repositories(
 def _name_repository(url: str) -> str:
     """Return one spelling for the addresses of a Git, chart or image repository, without credentials."""
     address = re.sub(r"^(\w+://)?([^/]*@)?(docker\.io/(library/)?)?|(\.git)?/*(\?.*)?$", "", url.lower())
-    return re.sub(r":(?!\d+/)", "/", address)
+    return re.sub(r":(22|443)/|:(?!\d+/)", "/", address)
 
 
 def _name_branch(url: str, reference: object) -> str:

@@ -140,6 +140,12 @@ class Server:
 
     def _add_workload(self, workload: Document, name: NamespacedName) -> None:
         ref, pod = workload.ref, read_pod(workload, name[0], self._environment)
+        # Agents call a Service, so the Deployment behind it may be renamed.
+        for service in self._environment.graph.list_services(workload):
+            if any(
+                hop.ref.kind == "Service" and hop.ref.name == service.ref.name for hop in self.route.objects
+            ):
+                pod.name = f"server {name[0]}/{service.ref.name}"
         # The controller's settings and roles change with every upgrade. Its tools stay unknown.
         if is_installation(workload):
             self.gaps.append(Step("kagent's own API", workload, ("kind",)))

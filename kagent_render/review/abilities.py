@@ -145,8 +145,8 @@ def _list_roles(accounts: Iterable[Account]) -> Iterator[Grant]:
 
 def _format_roles(grants: Sequence[Grant]) -> list[str]:
     lines = []
-    for namespace in sorted({grant.namespace for grant in grants}):
-        extents = (grant.extent for grant in grants if grant.namespace == namespace)
+    for namespace in sorted({grant.scope for grant in grants}):
+        extents = (grant.extent for grant in grants if grant.scope == namespace)
         lines += format_permissions(frozenset().union(*extents), namespace)
     return lines
 

@@ -235,12 +235,19 @@ class ObjectGraph:
         guards = []
         for hop in (document, *self.routes.list_gateways(document)):
             guards += self.routes.list_policies(hop, hop.ref.namespace or "")
-        for at, name in walk_fields(document.value.get("spec"), ("spec",)):
-            if at[-1] == "name" and ("extensionRef" in at or "middlewares" in at):
-                reference = get_field(document.value, *at[:-1])
-                namespace = reference.get("namespace") or document.ref.namespace
-                guards += self.find(str(reference.get("kind") or "Middleware"), namespace, name)
-        return guards
+        # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
+        annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
+        for middleware in self.routes.find("", "Middleware"):
+            if f"{middleware.ref.namespace or ''}-{middleware.ref.name}@" in annotations:
+                users.append(middleware)
+        for user in users:
+            for at, name in walk_fields(user.value.get("spec"), ("spec",)):
+                if at[-1] == "name" and ("extensionRef" in at or "middlewares" in at):
+                    reference = get_field(user.value, *at[:-1])
+                    namespace = reference.get("namespace") or user.ref.namespace
+                    found = self.find(str(reference.get("kind") or "Middleware"), namespace, name)
+                    users += [guard for guard in found if guard not in users]
+        return guards + users[1:]
 
     def list_attached(self, document: Document) -> Iterator[Document]:
         """Yield the ways in to a Service, a server or an agent, and the NetworkPolicies for its Pods."""

@@ -83,6 +83,7 @@ def pod_template(document: Document) -> Mapping[str, Any]:
     if ref.group == _TOOLHIVE_GROUP:
         pod = as_mapping(get_field(spec, "podTemplateSpec", "spec"))
         account = spec.get("serviceAccount") or pod.get("serviceAccountName") or f"{ref.name}-sa"
+        pod = {**pod, "volumes": get_list(pod, "volumes") + get_list(spec, "volumes")}
         container = spec
     else:
         pod = as_mapping(spec.get("deployment"))
@@ -107,6 +108,7 @@ def list_addresses(document: Document) -> list[str]:
 
 def find_addresses(text: str) -> list[str]:
     """Return the URLs, Service names and `HOST:PORT` pairs in a text, apart from its comments."""
+    text = re.sub(r"://[^\s/@]*:[^\s@]{0,200}@", "://", text)  # A password may hold any punctuation.
     return _ADDRESS.findall(re.sub(r"(?m)(^|\s)#.*", "", text))
 
 
@@ -182,6 +184,9 @@ class Routes:
 
     def list_gateways(self, route: Document) -> Iterator[Document]:
         """Yield the Gateways that a route attaches to."""
+        for reference in get_list(route.value, "spec", "gateways"):  # Istio's form is `[NAMESPACE/]NAME`.
+            prefix, _, name = str(reference).rpartition("/")
+            yield from self.find(prefix or route.ref.namespace or "", "Gateway", name)
         for parent in get_list(route.value, "spec", "parentRefs"):
             namespace = get_field(parent, "namespace") or route.ref.namespace
             yield from self.find(namespace or "", "Gateway", get_field(parent, "name"))
@@ -197,6 +202,12 @@ class Routes:
         # Istio's policies select Pods. One without a target applies to its whole namespace.
         for policy in self.find(namespace, "mesh policy") if pod_template(document) else ():
             if matches_selector(get_field(policy.value, "spec", "selector"), pod_template(document)):
+                policies.append(policy)
+        # The Pods of Istio's own Gateway are rarely in Git, but it names their labels.
+        labels = get_field(document.value, "spec", "selector")
+        for policy in self.find("", "mesh policy") if kind == "Gateway" and labels else ():
+            selector = get_field(policy.value, "spec", "selector")
+            if selector and matches_selector(selector, {"metadata": {"labels": labels}}):
                 policies.append(policy)
         return policies
 

@@ -168,7 +168,7 @@ def ingress(**annotations: str) -> Json:
     )
 
 
-def policy(name: str = "kagent/policy", **spec: Any) -> Json:
+def policy(name: str = "kagent/policy", /, **spec: Any) -> Json:
     target = {"targetRefs": [{"kind": "HTTPRoute", "name": "chat"}]}
     return files(
         **{name.split("/")[1]: manifest("TrafficPolicy", name, "example.com/v1", spec=target | spec)}

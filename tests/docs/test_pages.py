@@ -20,8 +20,6 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--filter",
     "--force-conflicts",
     "--prune",
-    "--read-only",
-    "--disable-write",
     "--server-side",
     "--ingress-allowed-spiffe-ids",
     "--preview",
