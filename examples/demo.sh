@@ -38,7 +38,7 @@ heading "The review follows the tool to its role, and fails the check."
 run kagent-render diff --fail-on risk || [ $? = 1 ]
 
 heading "This is what each agent could then do."
-run kagent-render show | sed '/^For the cause/,$d'
+run kagent-render show
 
 heading "These fixes apply. Each was tried in memory."
 run kagent-render harden

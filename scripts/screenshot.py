@@ -23,8 +23,6 @@ def _run(directory: str, *command: str) -> str:
 
 def _record(directory: str, name: str, *arguments: str) -> None:
     output = _run(directory, sys.executable, "-m", "kagent_render", *arguments, "--color", "always")
-    # `show` continues with the details of each agent.
-    output = output.partition("For the cause of each ability")[0]
     console = Console(record=True, file=io.StringIO(), width=_COLUMNS)
     # Without a blank line, the frame clips the last one.
     console.print(Text.from_ansi(output.rstrip()), end="\n\n")

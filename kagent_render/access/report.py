@@ -5,14 +5,21 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Any, Final
+from itertools import takewhile
+from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.access.claims import ANNOTATION
-from kagent_render.access.profiles import Profile, ToolPower
+from kagent_render.access.entrances import list_entrances
+from kagent_render.access.profiles import SANDBOXED_SHELL, Profile, ToolPower
 from kagent_render.access.rbac import ANY, Permissions
+from kagent_render.access.servers import Server
 from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.manifests.toolpins import Ability
+from kagent_render.sources.routes import NamespacedName
+
+if TYPE_CHECKING:
+    from kagent_render.access.evaluation import Access
 
 _PHRASES: Final = {
     Ability.READ_SECRETS: "read Secrets",
@@ -185,6 +192,55 @@ def describe_abilities(profile: Profile, *, has_paths: bool) -> list[dict[str, A
             }
         abilities.append(entry)
     return abilities
+
+
+def describe_paths(profile: Profile) -> dict[tuple[str, ...], list[str]]:
+    """Map the steps of each of an agent's paths to what it gives, such as `run-code: k8s_execute_command`."""
+    paths: dict[tuple[str, ...], list[str]] = {}
+    for group in group_by_ability(profile.list_tool_powers()):
+        for ways in group_by_path(group):
+            tool, power = ways[0]
+            # Abilities share the objects up to the role. An escalation from there belongs to one of them.
+            shared = [*power.via[:1], *takewhile(lambda step: step.document, power.via[1:])]
+            steps = [tool.member and f"sub-agent {tool.member}", *map(str, [tool.origin, *shared])]
+            steps += (f"assumed: {assumption}" for assumption in sorted(power.assumptions))
+            tools = format_names([name.replace(ANY, "any tool") for name in _list_tools(ways)])
+            means = " → ".join(filter(None, [tools, *map(str, power.via[len(shared) :])]))
+            ability = f"{power.ability}{' with approval' if tool.needs_approval else ''}"
+            paths.setdefault(tuple(filter(None, steps)), []).append(f"{ability}: {means}".removesuffix(": "))
+    return paths
+
+
+def list_services(server: Server) -> list[NamespacedName]:
+    """Return the Services on the route to a server, including those that no manifest defines."""
+    hops = [hop.ref for hop in server.route.objects if hop.ref.kind in ("Service", "MCPServer")]
+    return [*server.route.dead_ends, *((ref.namespace or server.namespace, ref.name or "") for ref in hops)]
+
+
+def describe_installation(access: Access, agents: Collection[Profile]) -> dict[str, Any]:
+    """Return an entry of `installations`, with the shells and entrances of kagent and of some `agents`."""
+    profiles = [profile for profile in access.profiles if profile in agents or not profile.document]
+    services, shells = set(), []
+    for profile in profiles:
+        services.update(profile.services, *map(list_services, profile.servers))
+        if any(not tool.server and SANDBOXED_SHELL in tool.powers for tool in profile.tools):
+            shells.append({"agent": f"{profile.namespace}/{profile.name}", "harness": profile.harness})
+    entrances = {}
+    for namespace, name in sorted(services):
+        for entrance in list_entrances(access.environment, namespace, name):
+            entry = {
+                "service": f"{namespace}/{name}".lstrip("/"),
+                "way": entrance.way,
+                "guards": sorted({guard.step.text for guard in entrance.guards}),
+                "via": list(map(str, entrance.steps)),
+            }
+            entrances[repr(entry)] = entry
+    return {
+        "environment": access.environment.name,
+        "loginMode": access.installation.login_mode or None,
+        "shells": shells,
+        "entrances": list(entrances.values()),
+    }
 
 
 def list_claim_errors(profiles: Iterable[Profile]) -> list[Diagnostic]:

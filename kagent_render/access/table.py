@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from kagent_render.access.report import format_names
 from kagent_render.common.diagnostics.markdown import code_span
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -14,12 +16,21 @@ from kagent_render.manifests.toolpins import Ability
 _Json = dict[str, Any]
 
 _MAX_SCOPE_LENGTH: Final = 10
+_MIN_NAME_WIDTH: Final = 16
+_MAX_ROWS: Final = 10
+_MARKS: Final = {"direct": "", "indirect": "+", "assumed": "~"}
 _NONE: Final = "·"
 _LEGEND: Final = {
     "all": "all: in every namespace",
     "(": "(): only with approval",
+    "+": "+: indirect",
     "~": "~: assumed",
     "?": "?: not ruled out",
+    "*": "*: the worst of its environments",
+}
+_LOGINS: Final = {
+    "none": "none: whoever reaches kagent can use every agent",
+    "unknown": "unknown: kagent's controller was not found",
 }
 _PAGE: Final = """\
 <!DOCTYPE html>
@@ -47,18 +58,17 @@ def _format_cell(agent: _Json, ability: Ability) -> str:
             entries.append(entry)
     if not entries:
         return "?" if has_unknown else _NONE
-    # A cell shows the worst case: what needs no approval, and then what applies in every namespace.
     entries = [entry for entry in entries if not entry["approval"]] or entries
-    entries = [entry for entry in entries if entry["namespaces"] == ["*"]][:1] or entries
-    namespaces: set[str] = set()
-    for entry in entries:
-        namespaces.update(entry["namespaces"])
-    scope = "all" if namespaces == {"*"} else printable(",".join(sorted(namespaces))) or "yes"
-    if len(scope) > _MAX_SCOPE_LENGTH:
-        scope = f"{len(namespaces)} ns"
-    if all(entry["assumed"] for entry in entries):
-        scope = f"~{scope}"
-    return f"({scope})" if entries[0]["approval"] else scope
+    # A weaker basis is added only if it reaches further, as in `shop +all`.
+    parts, covered = list[str](), set[str]()
+    for basis, mark in _MARKS.items():
+        scopes = [entry["namespaces"] for entry in entries if entry["basis"] == basis]
+        namespaces = set[str]().union(*scopes) - covered
+        if scopes and "*" not in covered and (namespaces or not parts):
+            scope = "all" if "*" in namespaces else printable(",".join(sorted(namespaces))) or "yes"
+            parts.append(mark + (scope if len(scope) <= _MAX_SCOPE_LENGTH else f"{len(namespaces)} ns"))
+        covered |= namespaces
+    return ("({})" if entries[0]["approval"] else "{}").format(" ".join(parts))
 
 
 def _is_unguarded(cell: str) -> bool:
@@ -66,8 +76,23 @@ def _is_unguarded(cell: str) -> bool:
 
 
 def _can_leak_secrets(agent: _Json) -> bool:
+    if "variants" in agent:  # Both abilities must be in the same environment.
+        return any(map(_can_leak_secrets, agent["variants"]))
     unguarded = {entry["ability"] for entry in agent["abilities"] if not entry["approval"]}
     return {Ability.READ_SECRETS, Ability.SEND_DATA} <= unguarded
+
+
+def merge_environments(agents: Sequence[_Json]) -> Sequence[_Json]:
+    """Return one row of the table for each agent, if one for each environment would not fit on a screen."""
+    by_id: dict[str, list[_Json]] = {}
+    for agent in agents:
+        by_id.setdefault(agent["id"], []).append(agent)
+    merged = []
+    for name, variants in by_id.items():
+        mark = "*" if any(variant["abilities"] != variants[0]["abilities"] for variant in variants) else ""
+        abilities = [entry for variant in variants for entry in variant["abilities"]]
+        merged.append({"id": name + mark, "abilities": abilities, "variants": variants})
+    return merged if len(agents) > _MAX_ROWS else agents
 
 
 def _list_rows(agents: Sequence[_Json]) -> list[list[str]]:
@@ -82,7 +107,7 @@ def _list_rows(agents: Sequence[_Json]) -> list[list[str]]:
 
 
 def _format_legend(rows: Sequence[list[str]]) -> str:
-    cells = " ".join(cell for row in rows for cell in row[1:])
+    cells = " ".join(cell for row in rows for cell in (row[0][-1], *row[1:]))
     return "  ".join(text for mark, text in _LEGEND.items() if mark in cells)
 
 
@@ -93,27 +118,60 @@ def _format_warning(agents: Sequence[_Json]) -> str:
     )
 
 
-def format_table(agents: Sequence[_Json], style: Style) -> Iterator[str]:
-    """Yield the lines of the table for a terminal."""
+def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[str]]:
+    """Return what to say under the labels Login, Shell and Entrances. The text is untrusted."""
+    logins: dict[str, list[str]] = {}
+    entrances: dict[tuple[bool, str], list[str]] = {}
+    for installation in installations:
+        logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
+        for entrance in installation["entrances"]:
+            key = bool(entrance["guards"]), f"{entrance['way']} → {entrance['service']}"
+            entrances.setdefault(key, []).append(installation["environment"])
+
+    def locate(text: str, names: list[str]) -> str:
+        return text if len(names) >= len(installations) else f"{text} in {format_names(names)}"
+
+    login = "; ".join(locate(mode, names) for mode, names in sorted(logins.items()))
+    shells = [shell for installation in installations for shell in installation["shells"]]
+    shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none"
+    if any(shell["harness"] for shell in shells):
+        shell += "; a kagent 1.0 shell bypasses tool lists and approvals"
+    ways = [
+        locate(f"{way} ({'guarded' if is_guarded else 'no guard'})", list(dict.fromkeys(names)))
+        for (is_guarded, way), names in sorted(entrances.items())
+    ]
+    return {"Login": [_LOGINS.get(login, login)], "Shell": [shell], "Entrances": ways or ["none found"]}
+
+
+def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterator[str]:
+    """Yield the lines of the table for a terminal that is `columns` wide."""
     # Headings take two lines, so that the table fits in 80 columns.
     words = [title.rpartition("-") for title in ("agent", *Ability)]
     headings = [[first for first, _, _ in words], [last for _, _, last in words]]
     rows = _list_rows(agents)
     widths = [max(map(len, column)) for column in zip(*headings, *rows, strict=True)]
+    room = max(columns - sum(widths[1:]) - 2 * len(widths), _MIN_NAME_WIDTH)
+    if widths[0] > room:
+        widths[0] = room
+        has_one_namespace = len({row[0].partition("/")[0] for row in rows}) == 1
+        for row in rows:
+            name = row[0].partition("/")[2] if has_one_namespace else row[0]
+            row[0] = name if len(name) <= room else f"{name[: (room - 1) // 2]}…{name[-(room // 2) :]}"
     for heading in headings:
         yield style.bold("  " + "  ".join(map(str.ljust, heading, widths)).upper().rstrip())
     for agent, row in zip(agents, rows, strict=True):
         name, *cells = map(str.ljust, row, [*widths[:-1], 0])
         colored = [style.bad(cell) if _is_unguarded(cell) else style.dim(cell) for cell in cells]
         yield f"{style.bad('!') if _can_leak_secrets(agent) else ' '} {name}  {'  '.join(colored)}"
-    if legend := _format_legend(rows):
+    for legend in textwrap.wrap(_format_legend(rows), max(columns - 2, room)):
         yield style.dim(f"  {legend}")
     if warning := _format_warning(agents):
         yield from ("", style.bad(f"! {warning}"))
 
 
-def format_markdown(agents: Sequence[_Json], unreviewed: Sequence[_Json]) -> Iterator[str]:
+def format_markdown(report: _Json) -> Iterator[str]:
     """Yield the lines of the table and of each agent's paths. Text from manifests is quoted as code."""
+    agents = report["agents"]
     rows = _list_rows(agents)
     yield from ("## What agents can do", "")
     if warning := _format_warning(agents):
@@ -123,20 +181,23 @@ def format_markdown(agents: Sequence[_Json], unreviewed: Sequence[_Json]) -> Ite
         quoted = [f"**{code_span(cell)}**" if _is_unguarded(cell) else code_span(cell) for cell in cells]
         yield f"| {code_span(name)}{' **⚠**' if _can_leak_secrets(agent) else ''} | {' | '.join(quoted)} |"
     yield from ("", _format_legend(rows).replace("  ", "; "), "")
-    for entry in unreviewed:
+    for label, values in summarize_installations(report["installations"]).items():
+        yield f"- **{label}:** {', '.join(map(code_span, values))}"
+    for entry in report["unreviewed"]:
         yield f"- **Not read:** {code_span(entry['path'])}: {code_span(entry['reason'])}"
     for agent, (name, *_) in zip(agents, rows, strict=True):
         yield from ("", f"### {code_span(name)}", "") if agent["abilities"] else ()
         for entry in agent["abilities"]:
             summary = code_span(f"can {entry['summary']}")
             yield f"- {summary}" if entry["approval"] else f"- **{summary}**"
-            for path in entry["via"]:
-                yield f"  - Path: {code_span(path)}"
+        for steps, abilities in agent["paths"].items():
+            yield f"- Path: {code_span(' → '.join(steps))}"
+            yield from (f"  - {code_span(ability)}" for ability in abilities)
 
 
-def format_html(agents: Sequence[_Json], unreviewed: Sequence[_Json]) -> str:
+def format_html(report: _Json) -> str:
     """Return `format_markdown` as a page with no scripts or external resources."""
     from markdown_it import MarkdownIt  # slow to import
 
     parser = MarkdownIt("commonmark", {"html": False}).enable("table")
-    return _PAGE + str(parser.render("\n".join(format_markdown(agents, unreviewed))))
+    return _PAGE + str(parser.render("\n".join(format_markdown(report))))

@@ -46,6 +46,7 @@ class Selection:
     agents: Mapping[Owner, str]
     view: RepositoryView
     access: Sequence[Access]
+    has_named_agents: bool = False
 
     @cached_property
     def profiles(self) -> list[Profile]:
@@ -131,7 +132,7 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
     narrowed = []
     for project in projects.values():
         agents = {owner: name for owner, name in project.agents.items() if owner in (selected or known)}
-        narrowed.append(replace(project, agents=agents))
+        narrowed.append(replace(project, agents=agents, has_named_agents=bool(selected)))
     return narrowed
 
 

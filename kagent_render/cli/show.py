@@ -10,8 +10,20 @@ from typing import Any, Final
 
 import click
 
-from kagent_render.access.report import describe_abilities, format_claim_templates
-from kagent_render.access.table import format_html, format_markdown, format_table
+from kagent_render.access.report import (
+    describe_abilities,
+    describe_installation,
+    describe_paths,
+    format_claim_templates,
+    format_names,
+)
+from kagent_render.access.table import (
+    format_html,
+    format_markdown,
+    format_table,
+    merge_environments,
+    summarize_installations,
+)
 from kagent_render.cli.options import (
     CliOptions,
     charts_option,
@@ -45,6 +57,8 @@ from kagent_render.review.model import JSON_VERSION
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
+_SUMMARY_COLUMN: Final = 11
+_SUMMARY_LINES: Final = 3
 _UNKNOWN: Final = "not in the project"
 _TITLES: Final = {topic.name: topic.title for topic in topics.TOPICS}
 _NOTABLE_SETTINGS: Final = (
@@ -72,31 +86,41 @@ _Row = tuple[str, Iterable[str]]
 def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     """Show what agents can do, and their prompts, models, tools, Secrets and sub-agents.
 
-    AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, all agents are shown. For one
-    agent, the output includes the path to each ability and how to remove it. `-v` adds that for all agents,
-    with whole prompts and all settings. Markdown and HTML have only the abilities.
+    AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, a table sums up all agents.
+    Name an agent to see its settings and the path to each ability. `-v` adds that for all agents, with whole
+    prompts and all settings. Markdown and HTML have only the abilities.
     """
     projects = select_agents(options, arguments)
     reports = list_reports(projects)
-    has_paths = (
-        options.verbose or options.format != "text" or sum(len(project.agents) for project in projects) == 1
-    )
-    groups = list(_describe_projects(projects, has_paths))
+    is_narrow = projects[0].has_named_agents or sum(len(project.agents) for project in projects) <= 1
+    has_paths = options.verbose or options.format != "text" or is_narrow
+    groups = list(_describe_projects(projects, has_paths, options.format))
     agents = [agent for group in groups for agent in group]
-    unreviewed = [file.to_json() for file in list_unreviewed(projects)]
+    selected = {profile for project in projects for profile in project.profiles}
+    accesses = dict.fromkeys(access for project in projects for access in project.access)
+    document = {
+        "version": JSON_VERSION,
+        "agents": agents,
+        "installations": [describe_installation(access, selected) for access in accesses],
+        "unreviewed": [file.to_json() for file in list_unreviewed(projects)],
+    }
     if options.format == "json":
-        print_document({"version": JSON_VERSION, "agents": agents, "unreviewed": unreviewed}, reports)
+        print_document(document, reports)
     elif options.format == "markdown":
-        click.echo(_truncate("\n".join(format_markdown(agents, unreviewed)), options.max_size))
+        click.echo(_truncate("\n".join(format_markdown(document)), options.max_size))
     elif options.format == "html":
-        click.echo(format_html(agents, unreviewed), nl=False)
+        click.echo(format_html(document), nl=False)
     else:
         color = use_color(options.color_mode, sys.stdout)
         if agents:
-            click.echo("\n".join(format_table(agents, Style(color))) + "\n", color=color)
-        if not has_paths and any(agent["abilities"] for agent in agents):
-            click.echo("For the cause of each ability and a fix, run `kagent-render show AGENT`.\n")
-        print_projects(projects, options, lambda at, style: _format_all(groups[at], style, options.verbose))
+            click.echo("\n".join(_format_summary(document, Style(color), is_whole=has_paths)), color=color)
+        if has_paths:
+            print_projects(
+                projects, options, lambda at, style: _format_all(groups[at], style, options.verbose)
+            )
+        else:
+            source = " --cluster" if options.reads_cluster else ""
+            click.echo(f"For the causes, run `kagent-render show{source} AGENT`.")
         profiles = (profile for project in projects for profile in project.profiles)
         for line in format_claim_templates(profiles) if has_paths else ():
             click.echo(printable(line))
@@ -111,6 +135,24 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
 
 
+def _format_summary(document: _Json, style: Style, *, is_whole: bool) -> Iterator[str]:
+    """Yield the table and the installation. Unless `is_whole` is set, ten agents fit on one screen."""
+    agents, columns = document["agents"], shutil.get_terminal_size((80, 0)).columns
+    yield from (*format_table(agents if is_whole else merge_environments(agents), style, columns), "")
+    rows = summarize_installations(document["installations"])
+    if not is_whole and (paths := [file["path"] for file in document["unreviewed"]]):
+        reasons = dict.fromkeys(file["reason"] for file in document["unreviewed"])
+        rows["Not read"] = [f"{format_names(paths)}, so agents or abilities may be missing", *reasons]
+    for label, values in rows.items():
+        width = max(columns - _SUMMARY_COLUMN, 40)
+        lines = [line for value in values for line in textwrap.wrap(printable(value), width)]
+        if not is_whole and len(lines) > _SUMMARY_LINES:
+            lines[_SUMMARY_LINES - 1 :] = [style.dim("… more with -v")]
+        for index, line in enumerate(lines):
+            yield style.bold(("" if index else label).ljust(_SUMMARY_COLUMN)) + line
+    yield ""
+
+
 def _truncate(markdown: str, max_bytes: int) -> str:
     data, note = markdown.encode(), "\n\nThe rest is omitted. Raise `--max-size` to see it."
     if len(data) < max_bytes:
@@ -118,20 +160,22 @@ def _truncate(markdown: str, max_bytes: int) -> str:
     return data[: max_bytes - len(note)].rpartition(b"\n")[0].decode() + note
 
 
-def _describe_projects(projects: Sequence[Selection], has_paths: bool) -> Iterator[list[_Json]]:
+def _describe_projects(projects: Sequence[Selection], has_paths: bool, output: str) -> Iterator[list[_Json]]:
     """Yield the JSON of each project's selected agents."""
     for project in projects:
         agents: list[_Json] = []
-        for owner, details in _describe(project):
+        for owner, details in _describe(project) if has_paths else ((owner, {}) for owner in project.agents):
             identity = {"id": project.agents[owner], "namespace": owner.namespace, "project": project.name}
             # Environments in which the agent can do the same share one entry.
             entries: dict[str, _Json] = {}
             for profile in project.find_profiles(owner):
                 ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
-                access = {
+                access: _Json = {
                     "deadEnds": sorted(ends),
                     "abilities": describe_abilities(profile, has_paths=has_paths),
                 }
+                if has_paths and output != "json":  # JSON has them in the `via` of each ability.
+                    access["paths"] = describe_paths(profile)
                 key = repr(describe_abilities(profile, has_paths=False))
                 entry = entries.setdefault(key, {**identity, "environment": "", **access, **details})
                 entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
@@ -179,21 +223,24 @@ def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterato
             yield ""
         kind = f"  {style.dim('PlatformAgent')}" if agent["kind"] == "PlatformAgent" else ""
         state = "" if agent["valid"] else f"  {style.bad('✗ does not compile')}"
-        yield f"{style.bold(printable(agent['id']))}{kind}{state}"
-        for ability in agent["abilities"]:
-            yield from _format_ability(ability, style) if "via" in ability else ()
+        where = f" in {agent['environment']}" if agent["environment"] else ""
+        yield f"{style.bold(printable(agent['id'] + where))}{kind}{state}"
+        yield from _format_abilities(agent, style)
         if "members" in agent:
             yield from _format_agent(agent, style, verbose)
         elif "plugins" in agent:
             yield from _format_platform_agent(agent, style, verbose)
 
 
-def _format_ability(ability: _Json, style: Style) -> Iterator[str]:
-    yield (style.bold if ability["approval"] else style.bad)(f"  Can {printable(ability['summary'])}")
-    for path in ability["via"]:
-        steps = path.replace(" → ", "\n→ ").split("\n")
-        yield from _format_rows([("Path", steps)], "    ", style)
-    yield ""
+def _format_abilities(agent: _Json, style: Style) -> Iterator[str]:
+    for ability in agent["abilities"]:
+        lines = _wrap(f"  Can {printable(ability['summary'])}", shutil.get_terminal_size((100, 0)).columns)
+        yield from map(style.bold if ability["approval"] else style.bad, lines)
+    for (first, *rest), abilities in agent["paths"].items():
+        rows = [("Path", [first, *(f"→ {step}" for step in rest)]), ("  gives", abilities)]
+        yield from ("", *_format_rows(rows, "  ", style))
+    if agent["abilities"]:
+        yield ""
 
 
 def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
@@ -212,7 +259,7 @@ def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
             rows.append(
                 (
                     "Not followed",
-                    [f"{name}: its workload is not in the repository" for name in agent["deadEnds"]],
+                    [f"{name}: its workload was not found" for name in agent["deadEnds"]],
                 )
             )
             rows += _runtime_rows(agent, verbose)

@@ -3,7 +3,7 @@ show:
   $schema: https://json-schema.org/draft/2020-12/schema
   title: The output of kagent-render show
   type: object
-  required: [version, agents, unreviewed, diagnostics]
+  required: [version, agents, installations, unreviewed, diagnostics]
   properties:
     version: {const: 1}
     diagnostics: &diagnostics
@@ -21,6 +21,23 @@ show:
         properties:
           path: {type: string}
           reason: {type: string}
+    installations:
+      type: array
+      description: One entry for each environment.
+      items:
+        type: object
+        required: [environment, loginMode, shells, entrances]
+        properties:
+          environment: {type: string}
+          loginMode: {type: [string, "null"], description: "Such as `none` or `trusted-proxy`. Null if kagent's controller was not found."}
+          shells:
+            type: array
+            description: The agents that have a shell. That of a Harness bypasses tool lists and approvals.
+            items: {type: object, required: [agent, harness]}
+          entrances:
+            type: array
+            description: The ways from outside the cluster to kagent, an agent or a tool server. Guards are not evaluated.
+            items: {type: object, required: [service, way, guards, via]}
     agents:
       type: array
       items:

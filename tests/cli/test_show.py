@@ -48,7 +48,7 @@ def test_june_agent_holds_its_secrets_and_can_reach_any_host(
 
 
 def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
-    assert show(platform).out == snapshot
+    assert show(platform, "keeper", "platform-agent").out == snapshot
 
 
 @pytest.mark.parametrize("name", ["lead", "team/lead", PAIR])

@@ -296,7 +296,7 @@ def test_show_reports_approvals_and_the_secrets_of_egress_policies(full: Shop) -
     assert tools["orders"] == [{"name": "*", "requireApproval": True, "access": None}]
     shown = {(secret["name"], secret["key"]) for secret in agent["boundaries"][0]["secrets"]}
     assert shown == {(credential["name"], credential["key"]) for credential in full.lock()["credentials"]}
-    assert "with approval: all tools" in full.run("show").out
+    assert "with approval: all tools" in full.run("show", "clerk").out
 
 
 @pytest.mark.parametrize(

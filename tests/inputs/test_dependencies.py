@@ -45,7 +45,7 @@ def test_missing_objects_are_locked_by_name(repo: Repository, harness: str) -> N
     # The others come with kagent's chart, so their absence is no cause for a warning.
     missing = {reason for reason, _ in repo.findings("warning") if reason.endswith("NotFound")}
     assert missing == {"EgressPolicyNotFound", "TemplateNotFound"}
-    assert "kagent-tool-server" in run("show", cwd=repo.path).out
+    assert "kagent-tool-server" in run("show", "-v", cwd=repo.path).out
     repo.commit()
     repo.write({"base/agents.yaml": agent.replace("Help.", "Assist.")})
     repo.render()

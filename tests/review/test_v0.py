@@ -235,7 +235,7 @@ def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> N
         ("middle.other", "model"),
         ("middle.other/last.SandboxAgent", "model"),
     ]
-    assert "shop/orders at http://orders.shop:80/mcp" in run("show", cwd=repo.path).out
+    assert "shop/orders at http://orders.shop:80/mcp" in run("show", "clerk", cwd=repo.path).out
     affected = repo.run("graph", "--impact", "shared.yaml").json["reaches"]
     assert [agent["name"].rpartition("/")[2] for agent in affected] == ["middle", "last", "clerk"]
     assert all(run("graph", "-o", output, cwd=repo.path).status == 0 for output in ("text", "mermaid"))
