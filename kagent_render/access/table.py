@@ -44,6 +44,7 @@ _PAGE: Final = """\
 body { max-width: 70em; margin: 2em auto; padding: 0 1em }
 table { border-collapse: collapse; display: block; overflow-x: auto }
 th, td { border-bottom: 1px solid #8885; padding: .35em 1em; text-align: left; white-space: nowrap }
+svg { max-width: 100%; height: auto }
 strong { color: light-dark(#b42318, #ff9492) }
 code { font-size: 13px; overflow-wrap: anywhere; unicode-bidi: isolate }
 </style>
@@ -169,8 +170,8 @@ def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterato
         yield from ("", style.bad(f"! {warning}"))
 
 
-def format_markdown(report: _Json) -> Iterator[str]:
-    """Yield the lines of the table and of each agent's paths. Text from manifests is quoted as code."""
+def format_markdown(report: _Json, picture: str) -> Iterator[str]:
+    """Yield the table, a `picture` in Markdown and the paths. Text from manifests is quoted as code."""
     agents = report["agents"]
     rows = _list_rows(agents)
     yield from ("## What agents can do", "")
@@ -182,9 +183,10 @@ def format_markdown(report: _Json) -> Iterator[str]:
         yield f"| {code_span(name)}{' **⚠**' if _can_leak_secrets(agent) else ''} | {' | '.join(quoted)} |"
     yield from ("", _format_legend(rows).replace("  ", "; "), "")
     for label, values in summarize_installations(report["installations"]).items():
-        yield f"- **{label}:** {', '.join(map(code_span, values))}"
+        yield f"- {label}: {', '.join(map(code_span, values))}"
     for entry in report["unreviewed"]:
         yield f"- **Not read:** {code_span(entry['path'])}: {code_span(entry['reason'])}"
+    yield from ("", picture)
     for agent, (name, *_) in zip(agents, rows, strict=True):
         yield from ("", f"### {code_span(name)}", "") if agent["abilities"] else ()
         for entry in agent["abilities"]:
@@ -195,9 +197,10 @@ def format_markdown(report: _Json) -> Iterator[str]:
             yield from (f"  - {code_span(ability)}" for ability in abilities)
 
 
-def format_html(report: _Json) -> str:
-    """Return `format_markdown` as a page with no scripts or external resources."""
+def format_html(report: _Json, picture: str) -> str:
+    """Return `format_markdown` as a page with no scripts or external resources. `picture` is trusted HTML."""
     from markdown_it import MarkdownIt  # slow to import
 
     parser = MarkdownIt("commonmark", {"html": False}).enable("table")
-    return _PAGE + str(parser.render("\n".join(format_markdown(report))))
+    page = str(parser.render("\n".join(format_markdown(report, "---"))))
+    return _PAGE + page.replace("<hr />", picture, 1)

@@ -5,36 +5,34 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import click
 
+from kagent_render.access.report import format_names
 from kagent_render.cli.options import (
     CliOptions,
+    charts_option,
     cluster_options,
     offline_option,
     shared_options,
     source_options,
 )
 from kagent_render.cli.report import describe_binding, print_diagnostics, print_document
-from kagent_render.cli.selection import Selection, print_projects, select_agents
+from kagent_render.cli.selection import Selection, list_unreviewed, print_projects, select_agents
 from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural, suggest_sorted_name
 from kagent_render.common.errors import RenderError
-from kagent_render.graph.diagram import build_diagram, draw_svg, format_dot, format_mermaid
-from kagent_render.graph.impact import Impact, find_impact, list_objects, mark_affected
-from kagent_render.graph.overview import (
-    AgentView,
-    Dependency,
-    Overview,
-    PairView,
-    PlatformView,
-    build_overview,
-)
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.graph.dependencies import Dependency
+from kagent_render.graph.diagram import SHAPES, Diagram, draw_svg, format_dot, format_mermaid
+from kagent_render.graph.impact import Way, find_impact, list_chains, match
+from kagent_render.graph.overview import Member, Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
@@ -42,269 +40,178 @@ from kagent_render.pipeline.results import exit_code_for
 _WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}
 FORMATS = ("text", "json", *_WRITERS)
 
-_KIND_WIDTH = len("RemoteMCPServer")
+_KIND_WIDTH = len("    ClusterRoleBinding")
+
+_Impact = dict[Owner, list[Way]]
 
 
 @click.command(cls=Command)
 @click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
-@shared_options(source_options, cluster_options, offline_option, formats=FORMATS)
+@shared_options(source_options, cluster_options, offline_option, charts_option, formats=FORMATS)
 @click.option(
     "--impact", "query", metavar="OBJECT", help="List the agents that a change to OBJECT would affect."
 )
 @click.option("--brief", is_flag=True, help="Hide dependencies.")
 def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
-    """Show agents with the models, MCP servers, Secrets and hosts that they depend on.
+    """Show agents with their entrances, models, MCP servers, accounts, roles and Secrets.
 
     AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, all agents are shown. If one
     fails to compile, it is shown partially and the exit status is 1. `-o svg` needs Graphviz.
 
     \b
     For --impact, OBJECT is one of:
-      [NAMESPACE/]KIND/NAME, such as ModelConfig/default
+      [NAMESPACE/]KIND/NAME, such as ClusterRole/edit or ServiceAccount/tools
       [NAMESPACE/]KIND/NAME/KEY, for a ConfigMap or Secret key
       the path of a manifest
       an artifact or image, with or without its digest, tag or commit
     """
     projects = select_agents(options, arguments)
     reports = [project.report for project in projects]
-    overviews = [_build_overview(project, labeled=len(projects) > 1) for project in projects]
-    impacts = _query_impact(projects, overviews, query) if query is not None else []
+    groups = [project.list_overviews(is_alone=len(projects) == 1) for project in projects]
+    impacts = _query_impact(projects, groups, query) if query is not None else []
+    for report in reports if options.format != "json" else ():
+        print_diagnostics(report, options)
     if options.format == "json":
-        print_document(_impact_document(impacts) if impacts else _overview_document(overviews), reports)
+        document = _describe_impact(impacts) if impacts else _describe_agents(groups)
+        print_document(
+            {**document, "unreviewed": [file.to_json() for file in list_unreviewed(projects)]}, reports
+        )
+    elif options.format != "text":
+        click.echo(_WRITERS[options.format](_build_diagram(groups, impacts, brief)), nl=False)
+        for file in list_unreviewed(projects):
+            click.echo(printable(f"not read: {file.path}: {file.message}"), err=True)
+    elif query is None:
+        print_projects(
+            projects, options, lambda at, style: _format_agents(projects[at], groups[at], style, brief)
+        )
     else:
-        for report in reports:
-            print_diagnostics(report, options)
-        if options.format != "text":
-            drawn = list(map(_keep_affected, overviews, impacts)) or overviews
-            click.echo(_WRITERS[options.format](build_diagram(drawn, brief=brief)), nl=False)
-        elif query is None:
-            print_projects(projects, options, lambda at, style: _overview_lines(overviews[at], style, brief))
-        else:
-            print_projects(
-                projects, options, lambda at, style: _impact_lines(projects[at], impacts[at], style)
-            )
-            count = sum(map(len, impacts))
-            click.echo(
-                f"{printable(query)} affects {plural(count, 'agent') if count else 'nothing'}", err=True
-            )
+        print_projects(projects, options, lambda at, style: _format_impact(projects[at], impacts[at], style))
+        count = sum(map(len, impacts))
+        click.echo(f"{printable(query)} affects {plural(count, 'agent') if count else 'nothing'}", err=True)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
 
 
-def _build_overview(project: Selection, *, labeled: bool) -> Overview:
-    assert project.root.config is not None
-    overview = build_overview(project.preparation, project.root.config, project.agents)
-    return replace(overview, root=project.title if labeled else "")
+def _build_diagram(groups: Sequence[list[Overview]], impacts: Sequence[_Impact], brief: bool) -> Diagram:
+    diagram = Diagram()
+    for index, overviews in enumerate(groups):
+        for overview in overviews:
+            ways = impacts[index].get(overview.owner, []) if impacts else []
+            if ways or not impacts:
+                diagram.add_agent(overview, () if brief else SHAPES, {way.agent or "" for way in ways})
+    return diagram
 
 
-def _query_impact(projects: Sequence[Selection], overviews: Sequence[Overview], query: str) -> list[Impact]:
+def _query_impact(
+    projects: Sequence[Selection], groups: Sequence[list[Overview]], query: str
+) -> list[_Impact]:
     """Return the agents that `query` affects in each project. Raise RenderError if nothing matches it."""
     file = Path(os.path.realpath(Path(query).parent), Path(query).name)
-    impacts = [
-        find_impact(overview, query, os.path.relpath(file, project.root.directory))
-        for project, overview in zip(projects, overviews, strict=True)
-    ]
-    if all(impact is None for impact in impacts):
-        suggestion = suggest_sorted_name(query, sorted(set().union(*map(list_objects, overviews))))
-        usage = "use `[NAMESPACE/]KIND/NAME`, a manifest's path, or an artifact or image reference"
-        hint = f"did you mean `{suggestion}`?" if suggestion else usage
-        raise RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
-    return [impact or {} for impact in impacts]
+    impacts = []
+    for project, overviews in zip(projects, groups, strict=True):
+        path = os.path.relpath(file, project.root.directory)
+        found = {overview.owner: find_impact(overview, query, path) for overview in overviews}
+        impacts.append({owner: ways for owner, ways in found.items() if ways})
+    if any(impacts):
+        return impacts
+    # An object that no agent uses is not a mistake, unlike a misspelled one.
+    labels = set()
+    for project, overviews in zip(projects, groups, strict=True):
+        path = os.path.relpath(file, project.view.top.directory)
+        for document in set[Document]().union(*(access.environment.sources for access in project.access)):
+            ref = document.ref
+            unused = Dependency(ref.kind, ref.name or "", ref.namespace or "", sources=[document.path])
+            if match(unused, query, path):
+                return impacts
+            labels.add(unused.label)
+        labels.update(uses[0].label for overview in overviews for _, uses in list_chains(overview))
+    suggestion = suggest_sorted_name(query, sorted(labels))
+    usage = "use `[NAMESPACE/]KIND/NAME`, a manifest's path, or an artifact or image reference"
+    hint = f"did you mean `{printable(suggestion)}`?" if suggestion else usage
+    raise RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
 
 
-def _keep_affected(overview: Overview, impact: Impact) -> Overview:
-    return replace(
-        overview,
-        pairs=tuple(view for view in overview.pairs if view.pair in impact),
-        platform_agents=tuple(view for view in overview.platform_agents if view.agent in impact),
-        marked=mark_affected(impact),
-    )
+def _format_impact(project: Selection, impact: _Impact, style: Style) -> Iterator[str]:
+    for owner, ways in impact.items():
+        yield style.bold(printable(project.agents[owner]))
+        for way in ways:
+            steps = printable(abbreviate_hashes(" → ".join(way.through)))
+            binding = f", bound as {printable(way.agent)}" if way.agent else ""
+            yield f"{'└─' if way is ways[-1] else '├─'} {steps}{style.dim(binding)}"
 
 
-def _overview_lines(overview: Overview, style: Style, brief: bool) -> Iterator[str]:
-    """Format each agent and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
-    drawn = [_pair_lines(pair, overview.names[pair.pair], style, brief=brief) for pair in overview.pairs]
-    drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.platform_agents]
-    for index, lines in enumerate(drawn):
+def _format_agents(project: Selection, overviews: list[Overview], style: Style, brief: bool) -> Iterator[str]:
+    for index, overview in enumerate(overviews):
         if index and not brief:
             yield ""
-        yield from lines
+        state = style.bad(f"✗ {overview.problem}") if overview.problem else style.good("✓")
+        yield f"{style.bold(printable(project.agents[overview.owner]))}  {state}"
+        if overview.members:
+            yield from _format_member(overview, overview.members[0], style, brief)
 
 
-def _impact_lines(project: Selection, impact: Impact, style: Style) -> Iterator[str]:
-    """Yield the text for `--impact`: each affected agent, and how it depends on the given object."""
-    for owner, chains in impact.items():
-        yield style.bold(printable(project.agents[owner]))
-        for index, chain in enumerate(chains):
-            branch = "└─" if index == len(chains) - 1 else "├─"
-            steps = " → ".join(printable(abbreviate_hashes(step)) for step in chain.steps)
-            binding = f", bound as {printable(chain.agent)}" if chain.agent else ""
-            yield f"{branch} {steps}{style.dim(binding)}"
+def _format_member(overview: Overview, member: Member, style: Style, brief: bool) -> Iterator[str]:
+    """Yield a member's dependencies, and then the tree of its sub-agents or plugins."""
+    children = [child for child in overview.members[1:] if child.facts.get("parent", "") == member.path]
+    for top in () if brief else _list_rows(overview, member):
+        for use, *users in top.list_chains():
+            row = _format_use(use, len(users), overview.owner.namespace)
+            mark = style.bad(f"! {row}") if use.risks else style.dim(f"  {row}")
+            yield ("│" if children else " ") + mark
+    width = max((len(child.facts["name"]) for child in children), default=0)
+    for child in children:
+        facts = child.facts
+        branch, indent = ("└─", "   ") if child is children[-1] else ("├─", "│  ")
+        if "isolation" in facts:
+            note = describe_binding(Isolation(facts["isolation"]), facts["template"])
+        else:
+            note = f"{facts['status'] or 'unknown'}  profile {facts['profile']}"
+        paint = style.dim if facts.get("ready", True) else style.bad
+        yield f"{branch} {printable(facts['name']):<{width}}  {paint(printable(note))}"
+        yield from (indent + line for line in _format_member(overview, child, style, brief))
 
 
-def _pair_lines(pair: PairView, name: str, style: Style, *, brief: bool) -> Iterator[str]:
-    yield _heading(name, pair.problem, style)
-    root = next((agent for agent in pair.agents if agent.parent is None), None)
-    if root is not None:
-        if not brief:
-            margin = "│  " if pair.children_of("") else "   "
-            rows = (
-                *([_row("Harness", pair.harness.label)] if pair.harness.name else []),
-                *_dependency_lines(pair.harness.uses),
-                *_runtime_lines(pair, ""),
-                *([_row("Template", root.template)] if root.template != root.name else []),
-                *_dependency_lines(root.uses),
-            )
-            yield from (style.dim(f"{margin}{line}") for line in rows)
-        yield from _child_lines(root, pair, "", style, brief=brief)
+def _list_rows(overview: Overview, member: Member) -> Iterator[Dependency]:
+    if overview.harness.name and not member.path:
+        yield overview.harness
+    if runtime := overview.runtimes.get(member.path):
+        if runtime["actorTemplate"]:
+            yield Dependency("ActorTemplate", runtime["actorTemplate"])
+        yield from (Dependency("Host", host) for host in runtime["egress"])
+        yield from (Dependency("Credential", binding) for binding in runtime["bindings"])
+    if member.manifests[1:]:
+        yield Dependency("Template", member.manifests[0].name)
+    for manifest in member.manifests:
+        yield from manifest.children.values()
 
 
-def _heading(name: str, problem: str, style: Style) -> str:
-    state = style.bad(f"✗ {problem}") if problem else style.good("✓")
-    return f"{style.bold(printable(name))}  {state}"
+def _format_use(use: Dependency, depth: int, namespace: str) -> str:
+    text = use.name if use.namespace in ("", namespace) else f"{use.namespace}/{use.name}"
+    if use.keys and "*" not in use.keys:
+        text += f" [{', '.join(sorted(use.keys))}]"
+    if details := dict.fromkeys(filter(None, [*use.details, use.environment])):
+        text += f" ({format_names(details)})"
+    return printable(f"{'  ' * depth + use.kind:<{_KIND_WIDTH}}  {abbreviate_hashes(text)}")
 
 
-def _child_lines(
-    agent: AgentView, pair: PairView, indent: str, style: Style, *, brief: bool
-) -> Iterator[str]:
-    """Format an agent's sub-agents recursively."""
-    children = pair.children_of(agent.path)
-    width = max((len(printable(child.name)) for child in children), default=0)
-    for index, child in enumerate(children):
-        last = index == len(children) - 1
-        dedicated = child.isolation is Isolation.DEDICATED
-        note = describe_binding(child.isolation, printable(child.template))
-        yield f"{indent}{'└─' if last else '├─'} {printable(child.name):<{width}}  {style.dim(note)}"
-        deeper = indent + ("   " if last else "│  ")
-        if not brief:
-            margin = deeper + ("│  " if pair.children_of(child.path) else "   ")
-            rows = (*(_runtime_lines(pair, child.path) if dedicated else ()), *_dependency_lines(child.uses))
-            yield from (style.dim(f"{margin}{line}") for line in rows)
-        yield from _child_lines(child, pair, deeper, style, brief=brief)
+def _describe_agents(groups: Iterable[list[Overview]]) -> dict[str, Any]:
+    pairs, platform_agents = [], []
+    for overview in chain.from_iterable(groups):
+        owner, harness = overview.owner, overview.harness
+        members = [member.to_json() for member in overview.members]
+        entry: dict[str, Any] = {"namespace": owner.namespace, "problem": overview.problem or None}
+        if isinstance(owner, PairRef):
+            facts = {"name": harness.name, "variant": next(iter(harness.details), None)}
+            entry |= {"template": owner.template, "harness": Member("", [harness], facts).to_json()}
+            pairs.append({**entry, "agents": members, "runtimes": list(overview.runtimes.values())})
+        else:
+            platform_agents.append({**entry, **members[0], "plugins": members[1:]})
+    return {"pairs": pairs, "platformAgents": platform_agents}
 
 
-def _platform_lines(view: PlatformView, style: Style, *, brief: bool) -> Iterator[str]:
-    yield _heading(str(view.agent), view.problem, style)
-    width = max((len(printable(plugin.name)) for plugin in view.plugins), default=0)
-    for index, plugin in enumerate(view.plugins):
-        last = index == len(view.plugins) - 1
-        state = (style.dim if plugin.ready else style.bad)(plugin.status or "unknown")
-        profile = style.dim(f"profile {plugin.profile}")
-        yield f"{'└─' if last else '├─'} {printable(plugin.name):<{width}}  {state}  {profile}"
-        for line in () if brief else _dependency_lines(plugin.uses):
-            yield style.dim(f"{'   ' if last else '│  '}   {line}")
-
-
-def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
-    """Format a sandbox's ActorTemplate, the servers it may reach and the credentials added to requests."""
-    runtime = pair.runtime(path)
-    if runtime.actor_template:
-        yield _row("ActorTemplate", runtime.actor_template)
-    for origin in runtime.egress:
-        yield _row("Host", origin)
-    for binding in runtime.bindings:
-        yield _row("Credential", binding)
-
-
-def _dependency_lines(uses: Iterable[Dependency]) -> Iterator[str]:
-    """Format one row per dependency, indenting indirect ones."""
-    for use in uses:
-        keys = f" [{', '.join(use.keys)}]" if use.keys else ""
-        details = f" ({abbreviate_hashes(', '.join(use.details))})" if use.details else ""
-        yield _row(
-            f"{'  ' if use.through else ''}{use.kind}", f"{abbreviate_hashes(use.name)}{keys}{details}"
-        )
-
-
-def _row(kind: str, text: str) -> str:
-    return f"{printable(kind):<{_KIND_WIDTH}}  {printable(text)}"
-
-
-def _overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
-    """Serialize all agents and PlatformAgents with their dependencies."""
-    document: dict[str, Any] = {"pairs": [], "platformAgents": []}
-    for overview in overviews:
-        document["pairs"] += map(_pair_json, overview.pairs)
-        document["platformAgents"] += map(_platform_json, overview.platform_agents)
-    return document
-
-
-def _impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
-    """Build the JSON for `--impact`: each affected agent, and its references to the queried object."""
+def _describe_impact(impacts: Iterable[_Impact]) -> dict[str, Any]:
     reaches = []
     for impact in impacts:
-        for owner, chains in impact.items():
+        for owner, ways in impact.items():
             kind = "Pair" if isinstance(owner, PairRef) else "PlatformAgent"
-            ways = [{"through": list(chain.steps), "agent": chain.agent} for chain in chains]
-            reaches.append({"name": str(owner), "kind": kind, "ways": ways})
+            reaches.append({"name": str(owner), "kind": kind, "ways": [way._asdict() for way in ways]})
     return {"reaches": reaches}
-
-
-def _pair_json(view: PairView) -> dict[str, Any]:
-    return {
-        "namespace": view.pair.namespace,
-        "harness": {
-            "name": view.harness.name,
-            "variant": view.harness.variant or None,
-            "source": view.harness.source,
-            "uses": _dependencies_json(view.harness.uses),
-        },
-        "template": view.pair.template,
-        "problem": view.problem or None,
-        "agents": [
-            {
-                "path": agent.path,
-                "name": agent.name,
-                "template": agent.template,
-                "isolation": agent.isolation.value,
-                "parent": agent.parent,
-                "runtime": agent.boundary,
-                "source": agent.source,
-                "uses": _dependencies_json(agent.uses),
-            }
-            for agent in view.agents
-        ],
-        "runtimes": [
-            {
-                "path": runtime.path,
-                "actorTemplate": runtime.actor_template or None,
-                "egress": list(runtime.egress),
-                "bindings": list(runtime.bindings),
-            }
-            for runtime in view.runtimes
-        ],
-    }
-
-
-def _platform_json(view: PlatformView) -> dict[str, Any]:
-    return {
-        "namespace": view.agent.namespace,
-        "name": view.agent.name,
-        "problem": view.problem or None,
-        "source": view.source,
-        "plugins": [
-            {
-                "name": plugin.name,
-                "profile": plugin.profile,
-                "status": plugin.status or None,
-                "ready": plugin.ready,
-                "rendered": plugin.rendered,
-                "source": plugin.source,
-                "uses": _dependencies_json(plugin.uses),
-            }
-            for plugin in view.plugins
-        ],
-    }
-
-
-def _dependencies_json(uses: Sequence[Dependency]) -> list[dict[str, Any]]:
-    return [
-        {
-            "kind": use.kind,
-            "name": use.name,
-            "keys": list(use.keys) if use.keys is not None else None,
-            "details": list(use.details),
-            "through": use.through or None,
-            "source": use.path,
-        }
-        for use in uses
-    ]

@@ -27,6 +27,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
+from kagent_render.graph.overview import Overview, list_overviews
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView, select_cluster
@@ -65,6 +66,14 @@ class Selection:
             profiles.append(Profile(self.access[0].environment, "", ProjectSettings()))
             profiles[0].add_unknown("", Step("nothing deploys the agent as it is compiled"))
         return profiles
+
+    def list_overviews(self, *, is_alone: bool) -> list[Overview]:
+        """Return the selected agents' dependencies. Unless the project `is_alone`, they bear its name."""
+        profiles = {owner: self.find_profiles(owner) for owner in self.agents}
+        overviews = list(list_overviews(self.root, self.preparation, self.access, profiles))
+        for overview in () if is_alone or self.root.inferred else overviews:
+            overview.scope = self.title
+        return overviews
 
     @cached_property
     def _manifests(self) -> dict[tuple[str, str], list[Document]]:

@@ -47,6 +47,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.v0.model import V0Agent
+from kagent_render.graph.diagram import ACCESS_SHAPES, LEGEND, Diagram, draw_svg, format_mermaid
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
@@ -57,6 +58,7 @@ from kagent_render.review.model import JSON_VERSION
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
+_MAX_VERTICES: Final = 80
 _SUMMARY_COLUMN: Final = 11
 _SUMMARY_LINES: Final = 3
 _UNKNOWN: Final = "not in the project"
@@ -88,7 +90,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
 
     AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, a table sums up all agents.
     Name an agent to see its settings and the path to each ability. `-v` adds that for all agents, with whole
-    prompts and all settings. Markdown and HTML have only the abilities.
+    prompts and all settings. Markdown and HTML have the abilities and a diagram.
     """
     projects = select_agents(options, arguments)
     reports = list_reports(projects)
@@ -107,9 +109,11 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     if options.format == "json":
         print_document(document, reports)
     elif options.format == "markdown":
-        click.echo(_truncate("\n".join(format_markdown(document)), options.max_size))
+        click.echo(
+            _truncate("\n".join(format_markdown(document, _draw(projects, options))), options.max_size)
+        )
     elif options.format == "html":
-        click.echo(format_html(document), nl=False)
+        click.echo(format_html(document, _draw(projects, options)), nl=False)
     else:
         color = use_color(options.color_mode, sys.stdout)
         if agents:
@@ -153,11 +157,28 @@ def _format_summary(document: _Json, style: Style, *, is_whole: bool) -> Iterato
     yield ""
 
 
+def _draw(projects: Sequence[Selection], options: CliOptions) -> str:
+    """Return the diagram for a report in Markdown or HTML, or a sentence that says why there is none."""
+    diagram = Diagram()
+    for project in projects:
+        for overview in project.list_overviews(is_alone=len(projects) == 1):
+            diagram.add_agent(overview, ACCESS_SHAPES)
+    if len(diagram.vertices) > _MAX_VERTICES:
+        return "The diagram is too large to read. Name some agents to see theirs."
+    if options.format == "markdown":
+        return f"```mermaid\n{format_mermaid(diagram)}```\n\n{LEGEND}"
+    if not shutil.which("dot"):
+        return "Install Graphviz to get a diagram here."
+    return "<svg" + draw_svg(diagram).partition("<svg")[2]
+
+
 def _truncate(markdown: str, max_bytes: int) -> str:
     data, note = markdown.encode(), "\n\nThe rest is omitted. Raise `--max-size` to see it."
     if len(data) < max_bytes:
         return markdown
-    return data[: max_bytes - len(note)].rpartition(b"\n")[0].decode() + note
+    kept = data[: max_bytes - len(note)].rpartition(b"\n")[0].decode()
+    # Half a diagram cannot be drawn, and its open fence would swallow the note.
+    return (kept if "\n```\n" in kept else kept.partition("\n```mermaid")[0]) + note
 
 
 def _describe_projects(projects: Sequence[Selection], has_paths: bool, output: str) -> Iterator[list[_Json]]:

@@ -5,186 +5,126 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator
+import textwrap
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.graph.overview import Dependency, Overview, PairView, PlatformView
+from kagent_render.graph.dependencies import Dependency
+from kagent_render.graph.overview import Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 
-USES: Final = "uses"
+SHAPES: Final = {
+    # The fill, Graphviz's shape and Mermaid's brackets.
+    "entrance": ("#ffebe9", "box", ">%s]"),
+    "agent": ("#ddf4ff", "box", "[%s]"),
+    "server": ("#dafbe1", "box3d", "[[%s]]"),
+    "account": ("#fbefff", "tab", "(%s)"),
+    "role": ("#fff1e5", "note", "(%s)"),
+    "secret": ("#fff8c5", "note", "([%s])"),
+    "object": ("#f6f8fa", "note", "([%s])"),
+}
+ACCESS_SHAPES: Final = ("entrance", "server", "account", "role")
+LEGEND: Final = "Thick red arrows give an ability without approval."
+
+_RED: Final = "#cf222e"
+_LABEL_WIDTH: Final = 40
 _GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
-
-_KINDS: Final = {"RemoteMCPServer": "server", "MCPServer": "server", "Secret": "secret", "Host": "host"}
-"""The kinds of dependency that are drawn in their own style. All others are drawn as `object`."""
-
-_FILLS: Final = {
-    "agent": "#ddf4ff",
-    "plugin": "#ddf4ff",
-    "server": "#dafbe1",
-    "secret": "#fff8c5",
-    "host": "#fbefff",
-    "object": "#f6f8fa",
-}
-_DOT_SHAPES: Final = {"agent": "box", "plugin": "component", "server": "box3d", "host": "ellipse"}
-_DOT_ARROWS: Final = {
-    Isolation.SHARED: "dir=none",
-    Isolation.DEDICATED: 'style=dashed, label="Dedicated"',
-    USES: 'color="#57606a"',
-}
 _DOT_HEADER: Final = (
-    "rankdir=LR",
-    'graph [fontname="monospace", fontsize=11, style=rounded, labeljust=l]',
-    'node [fontname="monospace", fontsize=11, style=filled]',
-    'edge [fontname="monospace", fontsize=9]',
+    f'graph [rankdir=LR, nodesep=0.15, fontname="Helvetica", fontsize=11, label="{LEGEND}"]',
+    'node [fontname="Helvetica", fontsize=11, style=filled, height=0.35, margin="0.15,0.08"]',
+    'edge [color="#8c959f", arrowsize=0.7, tailport=e]',
 )
-
-_MERMAID_SHAPES: Final = {"agent": ('["', '"]'), "plugin": ('[["', '"]]'), "server": ('{{"', '"}}')}
-
-_MERMAID_ARROWS: Final = {Isolation.SHARED: "---", Isolation.DEDICATED: "-. Dedicated .->", USES: "-->"}
 _MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
-_MERMAID_STYLES: Final = (
-    *(f"classDef {kind} fill:{fill},color:#1f2328" for kind, fill in _FILLS.items()),
-    "classDef marked stroke:#b35900,stroke-width:3px",
-)
 
 
-@dataclass(frozen=True, slots=True)
-class Box:
-    """A labelled group of vertices. `parent` is the id of the enclosing box."""
+class Vertex(NamedTuple):
+    """A node of a diagram. Its id contains no user text, so it needs no escaping."""
 
     id: str
-    label: str
-    parent: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Vertex:
-    """A diagram node for an agent, a plugin or a dependency. `kind` selects its color in `_FILLS`.
-
-    `box` is the id of the box in which the node is drawn.
-    """
-
-    id: str
-    lines: tuple[str, ...]
-    kind: str
-    box: str | None = None
-    marked: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Arrow:
-    """A diagram edge. `kind` distinguishes a Shared or Dedicated sub-agent from a dependency (`uses`)."""
-
-    source: str
-    target: str
-    kind: str
+    lines: list[str]
+    shape: str
 
 
 @dataclass
 class Diagram:
-    """A diagram to write as Mermaid or DOT. Its ids contain no user text, so they need no escaping."""
+    """A diagram to write as Mermaid or DOT.
 
-    boxes: list[Box] = field(default_factory=list)
-    vertices: list[Vertex] = field(default_factory=list)
-    arrows: list[Arrow] = field(default_factory=list)
+    Attributes:
+        arrows: Whether each arrow is risky, by the ids of its ends and whether it is dashed.
+        marked: The ids of the vertices to highlight.
+    """
 
+    vertices: dict[object, Vertex] = field(default_factory=dict)
+    arrows: dict[tuple[str, str, bool], bool] = field(default_factory=dict)
+    marked: set[str] = field(default_factory=set)
 
-def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diagram:
-    """Build a diagram of all agents and PlatformAgents. If `brief` is true, omit their dependencies."""
-    diagram = Diagram()
-    for overview in overviews:
-        builder = _DiagramBuilder(diagram, overview, brief=brief)
-        for pair in overview.pairs:
-            builder.add_pair(pair)
-        for agent in overview.platform_agents:
-            builder.add_platform(agent)
-    # A ModelConfig's own edges were added once per agent that uses it, so remove the duplicates.
-    diagram.arrows = list(dict.fromkeys(diagram.arrows))
-    return diagram
-
-
-class _DiagramBuilder:
-    """Adds one project to a diagram. An object that several agents use is drawn only once."""
-
-    def __init__(self, diagram: Diagram, overview: Overview, *, brief: bool) -> None:
-        self.diagram = diagram
-        self._objects: dict[tuple[str, str], str] = {}
-        self._overview = overview
-        self._brief = brief
-
-    def add_pair(self, pair: PairView) -> None:
-        """Add a box for the agent, a nested box per sandbox, and a node for it and each sub-agent."""
-        outer = self._add_box(
-            self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
-        )
-        inner = {runtime.path: self._add_box("sandbox", outer) for runtime in pair.runtimes}
-        ids: dict[str, str] = {}
-        for agent in pair.agents:
-            lines = (agent.name,) if agent.name == agent.template else (agent.name, agent.template)
-            marked = (str(pair.pair), agent.path) in self._overview.marked
-            ids[agent.path] = self._add_vertex(
-                lines, "agent", inner.get(agent.boundary, outer), marked=marked
-            )
-            if agent.parent is not None:
-                self.diagram.arrows.append(Arrow(ids[agent.parent], ids[agent.path], agent.isolation))
-            self._add_uses(ids[agent.path], pair.pair.namespace, agent.uses)
-            hosts = (Dependency("Host", origin) for origin in pair.runtime(agent.path).egress)
-            self._add_uses(ids[agent.path], "", hosts)
-        if "" in ids:
-            self._add_uses(ids[""], pair.pair.namespace, pair.harness.uses)
-
-    def add_platform(self, agent: PlatformView) -> None:
-        """Add a box that contains the PlatformAgent and its plugins."""
-        box = self._add_box(
-            self._overview.display_name(agent) + (f" ({agent.problem})" if agent.problem else "")
-        )
-        marked = (str(agent.agent), "") in self._overview.marked
-        head = self._add_vertex((agent.agent.name, "PlatformAgent"), "agent", box, marked=marked)
-        for plugin in agent.plugins:
-            lines = tuple(filter(None, (plugin.name, f"AgentPlugin, {plugin.profile}", plugin.status)))
-            marked = (str(agent.agent), plugin.name) in self._overview.marked
-            vertex = self._add_vertex(lines, "plugin", box, marked=marked)
-            self.diagram.arrows.append(Arrow(head, vertex, Isolation.SHARED))
-            self._add_uses(vertex, agent.agent.namespace, plugin.uses)
-
-    def _add_uses(self, user: str, namespace: str, uses: Iterable[Dependency]) -> None:
-        for use in () if self._brief else uses:
-            target = self._object_vertex(use.resolve_namespace(namespace), use.label, use)
-            source = self._object_vertex(namespace, use.through) if use.through else user
-            self.diagram.arrows.append(Arrow(source, target, USES))
-
-    def _object_vertex(self, namespace: str, label: str, use: Dependency | None = None) -> str:
-        vertex = self._objects.get((namespace, label))
-        if vertex is None:
-            kind, _, name = label.partition("/")
-            details = use.details if use is not None and kind == "ModelConfig" else ()
-            vertex = self._add_vertex(
-                (abbreviate_hashes(name), kind, *details[:1]), _KINDS.get(kind, "object"), None
-            )
-            self._objects[namespace, label] = vertex
-        return vertex
-
-    def _add_box(self, label: str, parent: str | None = None) -> str:
-        box = Box(f"b{len(self.diagram.boxes)}", label, parent)
-        self.diagram.boxes.append(box)
-        return box.id
-
-    def _add_vertex(self, lines: tuple[str, ...], kind: str, box: str | None, *, marked: bool = False) -> str:
-        vertex = Vertex(f"n{len(self.diagram.vertices)}", lines, kind, box, marked)
-        self.diagram.vertices.append(vertex)
+    def add_vertex(self, key: object, shape: str, *texts: str) -> str:
+        """Return the id of the vertex for `key`, and add the lines that it lacks."""
+        vertex = self.vertices.setdefault(key, Vertex(f"n{len(self.vertices)}", [], shape))
+        for text in texts:
+            lines = textwrap.wrap(abbreviate_hashes(printable(text)), _LABEL_WIDTH, break_long_words=False)
+            vertex.lines.extend([] if set(lines) <= set(vertex.lines) else lines)
         return vertex.id
+
+    def add_arrow(self, source: str, target: str, is_risky: bool, is_dashed: bool = False) -> None:
+        """Add an arrow. One that agents share is risky if it is for any of them."""
+        key = source, target, is_dashed
+        self.arrows[key] = is_risky or self.arrows.get(key, False)
+
+    def add_agent(self, overview: Overview, shapes: Collection[str], marked: Collection[str] = ()) -> None:
+        """Add an agent, its members and their dependencies of some `shapes`. Highlight the `marked` paths."""
+        scope, ids = overview.scope, dict[str, str]()
+        if not overview.members:
+            self.add_vertex((scope, overview.owner), "agent", str(overview.owner), scope, overview.problem)
+        for member in overview.members:
+            own = member.manifests[-1]
+            notes = [member.facts.get("status") or ""] if member.path else [scope, overview.problem]
+            key = scope, overview.harness.name, own.namespace, own.label
+            vertex = ids[member.path] = self.add_vertex(key, "agent", f"{own.namespace}/{own.name}", *notes)
+            if member.path in marked:
+                self.marked.add(vertex)
+            if member.path:
+                is_dedicated = member.facts.get("isolation") == Isolation.DEDICATED
+                self.add_arrow(ids[member.facts.get("parent", "")], vertex, bool(own.risks), is_dedicated)
+            for manifest in member.manifests if member.path else (*member.manifests, overview.harness):
+                self._add_uses(vertex, manifest.children.values(), scope, shapes)
+            hosts = overview.runtimes.get(member.path, {}).get("egress", ())
+            self._add_uses(
+                vertex, [Dependency("Host", host, shape="object") for host in hosts], scope, shapes
+            )
+
+    def _add_uses(self, user: str, uses: Iterable[Dependency], scope: str, shapes: Collection[str]) -> None:
+        for use in uses:
+            vertex = user
+            if use.shape in shapes:
+                # The tools and skills differ from agent to agent, but the vertex is shared.
+                details = use.details if use.shape in ("role", "entrance") else []
+                name = f"{use.namespace}/{use.name}" if use.shape == "account" else use.name
+                key = use.environment or scope, use.namespace, use.label, frozenset(details)
+                vertex = self.add_vertex(key, use.shape, name, use.kind, *details, use.environment)
+                ends = (vertex, user) if use.shape == "entrance" else (user, vertex)
+                self.add_arrow(*ends, bool(use.risks))
+            # A binding leads on to its role. The details of a server's workload would crowd the picture.
+            if use.shape in shapes or use.kind.endswith("RoleBinding"):
+                self._add_uses(vertex, use.children.values(), scope, shapes)
 
 
 def format_dot(diagram: Diagram) -> str:
     """Format a diagram in Graphviz's DOT language."""
-    lines = ["digraph agents {", *(f"  {line}" for line in _DOT_HEADER), *_dot_subgraphs(diagram, None, "  ")]
-    lines += [f"  {_dot_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
-    lines += [f"  {arrow.source} -> {arrow.target} [{_DOT_ARROWS[arrow.kind]}]" for arrow in diagram.arrows]
-    return "\n".join((*lines, "}")) + "\n"
+    lines = ["digraph agents {", *_DOT_HEADER]
+    for vertex in diagram.vertices.values():
+        fill, shape, _ = SHAPES[vertex.shape]
+        label = "\\n".join(map(_escape_dot, vertex.lines))
+        mark = ", penwidth=3" if vertex.id in diagram.marked else ""
+        lines.append(f'{vertex.id} [shape={shape}, fillcolor="{fill}"{mark}, label="{label}"]')
+    for (source, target, is_dashed), is_risky in diagram.arrows.items():
+        mark = f', color="{_RED}", penwidth=2' if is_risky else ""
+        lines.append(f"{source} -> {target} [style={'dashed' if is_dashed else 'solid'}{mark}]")
+    return "\n  ".join(lines) + "\n}\n"
 
 
 def draw_svg(diagram: Diagram) -> str:
@@ -200,56 +140,23 @@ def draw_svg(diagram: Diagram) -> str:
     return result.stdout
 
 
-def _dot_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterator[str]:
-    for box in diagram.boxes:
-        if box.parent == parent:
-            yield f"{indent}subgraph cluster_{box.id} {{"
-            yield f"{indent}  label={_dot_label(box.label)}"
-            yield from _dot_subgraphs(diagram, box.id, f"{indent}  ")
-            yield from (
-                f"{indent}  {_dot_vertex(vertex)}" for vertex in diagram.vertices if vertex.box == box.id
-            )
-            yield f"{indent}}}"
-
-
-def _dot_vertex(vertex: Vertex) -> str:
-    marked = ', color="#b35900", penwidth=3' if vertex.marked else ""
-    look = f'shape={_DOT_SHAPES.get(vertex.kind, "note")}, fillcolor="{_FILLS[vertex.kind]}"{marked}'
-    return f"{vertex.id} [{look}, label={_dot_label(*vertex.lines)}]"
-
-
-def _dot_label(*lines: str) -> str:
-    """Quote a label, escaping the backslashes, quotes and HTML entities that Graphviz interprets."""
-    return '"' + "\\n".join(map(_escape_dot, lines)) + '"'
-
-
 def _escape_dot(text: str) -> str:
     return printable(text).replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")
 
 
 def format_mermaid(diagram: Diagram) -> str:
     """Format a diagram as a Mermaid flowchart."""
-    lines = ["flowchart LR", *_mermaid_subgraphs(diagram, None, "  ")]
-    lines += [f"  {_mermaid_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
-    lines += [f"  {arrow.source} {_MERMAID_ARROWS[arrow.kind]} {arrow.target}" for arrow in diagram.arrows]
-    return "\n".join((*lines, *(f"  {style}" for style in _MERMAID_STYLES))) + "\n"
-
-
-def _mermaid_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterator[str]:
-    for box in diagram.boxes:
-        if box.parent == parent:
-            yield f'{indent}subgraph {box.id}["{_escape_mermaid(box.label)}"]'
-            yield from _mermaid_subgraphs(diagram, box.id, f"{indent}  ")
-            yield from (
-                f"{indent}  {_mermaid_vertex(vertex)}" for vertex in diagram.vertices if vertex.box == box.id
-            )
-            yield f"{indent}end"
-
-
-def _mermaid_vertex(vertex: Vertex) -> str:
-    start, end = _MERMAID_SHAPES.get(vertex.kind, ('(["', '"])'))
-    kind = "marked" if vertex.marked else vertex.kind
-    return f"{vertex.id}{start}{'<br/>'.join(map(_escape_mermaid, vertex.lines))}{end}:::{kind}"
+    lines = ["flowchart LR"]
+    for vertex in diagram.vertices.values():
+        label = '"' + "<br/>".join(map(_escape_mermaid, vertex.lines)) + '"'
+        lines.append(f"{vertex.id}{SHAPES[vertex.shape][2] % label}:::{vertex.shape}")
+    for index, ((source, target, is_dashed), is_risky) in enumerate(diagram.arrows.items()):
+        lines.append(f"{source} {'-.->' if is_dashed else '-->'} {target}")
+        if is_risky:
+            lines.append(f"linkStyle {index} stroke:{_RED},stroke-width:3px")
+    lines += (f"classDef {shape} fill:{fill},color:#1f2328" for shape, (fill, *_) in SHAPES.items())
+    lines += (f"style {vertex} stroke-width:4px" for vertex in sorted(diagram.marked))
+    return "\n  ".join(lines) + "\n"
 
 
 def _escape_mermaid(text: str) -> str:

@@ -1,589 +1,244 @@
-"""Summarize a project's agents, runtimes and dependencies for the `graph` command.
-
-Every output format is drawn from an Overview. It includes agents that failed to compile.
-"""
+"""Arrange dependencies by agent, sub-agent and plugin. Agents that fail to compile are included."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Any
 
-from kagent_render.common.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
-from kagent_render.common.diagnostics.redaction import redact_url
-from kagent_render.compiler.agentplugin.model import AgentOutcome, CompiledAgent
-from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.access.evaluation import Access
+from kagent_render.access.profiles import SANDBOXED_SHELL, Profile, ToolPower
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.agentplugin.model import AgentOutcome
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import PairOutcome, Preparation
-from kagent_render.compiler.providers import Provider
 from kagent_render.compiler.resolve import ResolvedTemplate
 from kagent_render.compiler.settings import effective_image, needs_pause_image
 from kagent_render.compiler.v0.lock import pin_skills
-from kagent_render.compiler.v0.model import Member, V0Agent
-from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import (
-    Agent,
-    AgentPlugin,
-    AgentTemplate,
-    ArtifactSource,
-    ConfigMapKeyRef,
-    GitSource,
-    Harness,
-    Isolation,
-    McpBinding,
-    ModelConfig,
-    OciSource,
-    Origin,
-    SecretKeyRef,
-)
-from kagent_render.manifests.inventory import Inventory
-from kagent_render.manifests.objects import get_list
+from kagent_render.compiler.v0.model import V0Agent
+from kagent_render.graph.dependencies import Dependency, Tracer
+from kagent_render.manifests.hub import Isolation, SecretKeyRef
 from kagent_render.manifests.source_identity import parse_safe_identity
+from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.status import derive_conditions
+from kagent_render.sources.graph import ObjectGraph
 
-ALL_TOOLS = "all tools"
-"""Shown in place of tool names for a binding that selects every tool of an MCP server."""
-
-Marked = frozenset[tuple[str, str]]
-"""The diagram nodes to highlight, as (agent, sub-agent path like `a/b`) or (PlatformAgent, plugin name)."""
+_Json = dict[str, Any]
 
 
-@dataclass(frozen=True, slots=True)
-class Dependency:
-    """An object, artifact or image that an agent, Harness or plugin uses.
+@dataclass
+class Member:
+    """An agent, a sub-agent or a plugin.
 
     Attributes:
-        kind: A Kubernetes kind, `Artifact` or `Image`.
-        details: The selected tools, skills or model.
-        keys: The ConfigMap or Secret keys that are read, or None if they are unknown.
-        through: For an indirect dependency, the `KIND/NAME` of the object that references it.
-        path: The source file, or None if the repository has no manifest for it.
-        aliases: Other names by which an artifact or image can be queried.
-    """
-
-    kind: str
-    name: str
-    details: tuple[str, ...] = ()
-    keys: tuple[str, ...] | None = ()
-    through: str = ""
-    path: str | None = None
-    aliases: tuple[str, ...] = ()
-
-    @property
-    def label(self) -> str:
-        """The dependency as `KIND/NAME`."""
-        return f"{self.kind}/{self.name}"
-
-    def resolve_namespace(self, namespace: str) -> str:
-        """Return `namespace` for a Kubernetes object, or an empty string for an artifact or image."""
-        return "" if self.kind in ("Artifact", "Image") else namespace
-
-
-@dataclass(frozen=True, slots=True)
-class AgentView:
-    """An agent or sub-agent, as shown by `kagent-render graph`.
-
-    `path` identifies a sub-agent, as in `reviewer/critic`. `parent` is the parent's path, and `boundary` is
-    the path of the top agent in the same sandbox. `template_kind` is `Agent` for an inline template.
+        path: Such as `reviewer/critic`, or a plugin's name. Empty for the agent itself.
+        manifests: Its template, then the Agent that refers to it, if any. Each has its dependencies.
+        facts: Its other keys in the JSON.
     """
 
     path: str
-    name: str
-    template: str
-    isolation: Isolation
-    parent: str | None
-    boundary: str
-    source: str
-    uses: tuple[Dependency, ...]
-    template_kind: str = "AgentTemplate"
+    manifests: list[Dependency]
+    facts: _Json
+
+    def to_json(self) -> _Json:
+        """Serialize it with its dependencies."""
+        uses = [use for manifest in self.manifests for use in manifest.describe_uses()]
+        return {**self.facts, "source": next(iter(self.manifests[0].sources), None), "uses": uses}
 
 
-@dataclass(frozen=True, slots=True)
-class RuntimeView:
-    """One sandbox of an agent, as shown by `kagent-render graph`.
-
-    `bindings` describes the request headers to which the egress gateway adds credentials. If the agent failed
-    to compile, the only field set is `path`, which names the sandbox's top agent.
-    """
-
-    path: str
-    actor_template: str = ""
-    egress: tuple[str, ...] = ()
-    bindings: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class HarnessView:
-    """An agent's Harness. `variant`, its type of runtime, is empty if the Harness is missing or invalid.
-
-    A kagent 0.x agent has no Harness, so `name` is empty too.
-    """
-
-    name: str
-    variant: str = ""
-    source: str | None = None
-    uses: tuple[Dependency, ...] = ()
-
-    @property
-    def label(self) -> str:
-        """The Harness's name, followed by its type of runtime, such as `claude`, if that is known."""
-        return f"{self.name} ({self.variant})" if self.variant else self.name
-
-
-@dataclass(frozen=True, slots=True)
-class PairView:
-    """An agent with its sub-agents and sandboxes. If it failed to compile, `problem` is the reason code.
-
-    `agent_source` is the file of the kagent 1.0 Agent object, if there is one.
-    """
-
-    pair: PairRef
-    problem: str
-    harness: HarnessView
-    agents: tuple[AgentView, ...]
-    runtimes: tuple[RuntimeView, ...]
-    agent_source: str | None = None
-
-    def children_of(self, path: str) -> tuple[AgentView, ...]:
-        """Return the direct sub-agents of the agent at a path such as `reviewer/critic`."""
-        return tuple(agent for agent in self.agents if agent.parent == path)
-
-    def runtime(self, path: str) -> RuntimeView:
-        """Return the sandbox whose top agent is at a path such as `reviewer/critic`."""
-        return next((runtime for runtime in self.runtimes if runtime.path == path), RuntimeView(path))
-
-
-@dataclass(frozen=True, slots=True)
-class PluginView:
-    """An AgentPlugin. `status` is the reason of its Ready condition, or empty if that is unknown."""
-
-    name: str
-    profile: str
-    status: str
-    ready: bool
-    rendered: bool
-    source: str
-    uses: tuple[Dependency, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class PlatformView:
-    """A PlatformAgent and its plugins, sorted by name."""
-
-    agent: PlatformAgentRef
-    problem: str
-    source: str | None
-    plugins: tuple[PluginView, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class DeclaredObject:
-    """An object that is defined in the repository, whether or not it is used."""
-
-    namespace: str
-    kind: str
-    name: str
-    path: str
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass
 class Overview:
-    """The agents and PlatformAgents of one project.
+    """One agent or PlatformAgent.
 
     Attributes:
-        config: The path of the RenderConfig.
-        settings: Dependencies of the RenderConfig, such as the pause image.
-        objects: Every object defined in the project.
-        root: The project's display name. It is set only when several projects are drawn together.
-        marked: The agents and plugins to highlight.
-        names: The display name of each agent and PlatformAgent.
+        problem: The reason code, if it does not compile.
+        members: Depth first, starting with the agent. Empty if its manifest is invalid.
+        runtimes: The JSON of each sandbox, by the path of its top agent.
+        shared: What affects all members, apart from the Harness.
+        scope: Its project or environments, if there are several.
     """
 
-    pairs: tuple[PairView, ...] = ()
-    platform_agents: tuple[PlatformView, ...] = ()
-    config: str = ""
-    settings: tuple[Dependency, ...] = ()
-    objects: tuple[DeclaredObject, ...] = ()
-    root: str = ""
-    marked: Marked = frozenset()
-    names: Mapping[Owner, str] = field(default_factory=dict)
-
-    def display_name(self, view: PairView | PlatformView) -> str:
-        """Return an agent's or PlatformAgent's name, prefixed with its project if several are drawn."""
-        owner = view.pair if isinstance(view, PairView) else view.agent
-        name = self.names.get(owner, str(owner))
-        return f"{self.root}: {name}" if self.root else name
+    owner: Owner
+    problem: str
+    members: list[Member] = field(default_factory=list)
+    harness: Dependency = field(default_factory=lambda: Dependency("Harness", ""))
+    runtimes: dict[str, _Json] = field(default_factory=dict)
+    shared: list[Dependency] = field(default_factory=list)
+    scope: str = ""
 
 
-def build_overview(preparation: Preparation, config: RenderConfig, names: Mapping[Owner, str]) -> Overview:
-    """Build the overview of the agents in `names`, which maps each agent to its display name."""
-    return Overview(
-        tuple(
-            _v0_view(outcome) if isinstance(outcome, V0Agent) else _pair_view(outcome, preparation)
-            for outcome in preparation.outcomes
-            if outcome.pair in names
-        ),
-        tuple(
-            _platform_view(outcome, preparation)
-            for outcome in preparation.platform_agents.outcomes
-            if outcome.ref in names
-        ),
-        config.document.path,
-        tuple(image_dependency(_pause_image(config))),
-        tuple(_declared_objects(preparation.inventory)),
-        names=names,
-    )
+def list_overviews(
+    root: Root,
+    preparation: Preparation,
+    accesses: Sequence[Access],
+    agents: Mapping[Owner, Sequence[Profile]],
+) -> Iterator[Overview]:
+    """Yield the overview of each of a project's `agents`, which come with their profiles."""
+    assert root.config is not None
+    config = Dependency("RenderConfig", "kagent-render", sources=[root.config.document.path])
+    if needs_pause_image(root.config.target):
+        config.add_image(root.config.substrate.pause_image or "")
+    compiled = ObjectGraph(preparation.documents)
+    outcomes: dict[Owner, PairOutcome | V0Agent | AgentOutcome] = {}
+    outcomes.update((outcome.pair, outcome) for outcome in preparation.outcomes)
+    outcomes.update((outcome.ref, outcome) for outcome in preparation.platform_agents.outcomes)
+    by_environment = {access.environment: access for access in accesses}
+    for owner, profiles in agents.items():
+        outcome = outcomes[owner]
+        tracer = Tracer(compiled, root.repo_path, [profile.environment for profile in profiles])
+        if isinstance(outcome, V0Agent):
+            overview = _read_v0_agent(outcome, tracer)
+        elif isinstance(outcome, AgentOutcome):
+            overview = _read_platform_agent(outcome, preparation, tracer)
+        else:
+            overview = _read_pair(outcome, preparation, tracer)
+        overview.shared.append(config)
+        overview.scope = ", ".join(dict.fromkeys(profile.environment.name for profile in profiles))
+        for profile in profiles:
+            for member in overview.members:
+                _add_access(member, profile, by_environment[profile.environment], tracer)
+        yield overview
 
 
-def _pause_image(config: RenderConfig) -> str:
-    return (config.substrate.pause_image or "") if needs_pause_image(config.target) else ""
+def _add_access(member: Member, profile: Profile, access: Access, tracer: Tracer) -> None:
+    """Add the servers, accounts and entrances that a member has in one environment."""
+    manifest, environment = member.manifests[0], profile.environment
+    origins, servers = set(), {}
+    for tool in profile.tools:
+        is_in_manifest = tool.origin.document and tool.origin.document.ref.name == manifest.name
+        if is_in_manifest if member.path else not tool.member:
+            origins.add(tool.origin)
+            servers[tool.server] = list[ToolPower]()
+    for way in profile.list_tool_powers():
+        tool, power = way
+        if power.is_shown and not tool.needs_approval and power.extent != SANDBOXED_SHELL.extent:
+            if tool.origin in origins:
+                servers[tool.server].append(way)
+            if tool.origin in origins or f"{tool.member}/".startswith(f"{member.path}/".lstrip("/")):
+                manifest.risks.add(power.ability)
+    for server in filter(None, servers):
+        tracer.add_server(manifest, server, servers[server], environment)
+    for other in access.profiles:
+        # A kagent 0.x sub-agent has its Pod in its own profile.
+        if (other.namespace, other.name) == (manifest.namespace, manifest.name):
+            for account in (account for pod in other.pods for account in pod.accounts):
+                tracer.add_account(manifest, account, servers.get(None, ()), environment)
+        # kagent's UI and API lead to every agent. Its tool server does not.
+        if not member.path and (other is profile or not other.document):
+            services = [service for service in other.services if not service[1].endswith("kagent-tools")]
+            tracer.add_entrances(manifest, services, manifest.risks, environment)
 
 
-def _declared_objects(inventory: Inventory) -> Iterator[DeclaredObject]:
-    groups = (
-        inventory.agents,
-        inventory.egress_policies,
-        inventory.harnesses,
-        inventory.templates,
-        inventory.model_configs,
-        inventory.mcp_servers,
-        inventory.config_maps,
-        inventory.platform_agents,
-        inventory.agent_plugins,
-    )
-    for group in groups:
-        for item in group.values():
-            yield DeclaredObject(item.namespace, item.ref.kind, item.name, item.document.path)
-    for secret in inventory.secrets.values():
-        # An ExternalSecret or SealedSecret can also be queried as the Secret that it creates.
-        for kind in dict.fromkeys(("Secret", secret.ref.kind)):
-            yield DeclaredObject(secret.namespace, kind, secret.name, secret.document.path)
+def _read_manifest(document: Document, namespace: str, tracer: Tracer) -> Dependency:
+    ref = document.ref
+    manifest = Dependency(ref.kind, ref.name or "", ref.namespace or namespace, sources=[document.path])
+    tracer.add_references(manifest, document)
+    return manifest
 
 
-def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
-    compiled = outcome.compiled or outcome.attempted
-    resolved = compiled.resolved if compiled is not None else {}
-    nodes = outcome.graph.tree.nodes if outcome.graph.tree is not None else ()
-    return PairView(
-        outcome.pair,
-        "" if outcome.compiled is not None else _failure_reason(outcome.diagnostics, blocked=outcome.blocked),
-        _harness_view(outcome, preparation),
-        tuple(
-            AgentView(
-                node.path,
-                node.name,
-                node.template.name,
-                node.isolation,
-                node.parent,
-                node.boundary,
-                node.template.document.path,
-                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.key))
-                + _merge_duplicates(_policy_dependencies(node.agent, preparation.inventory)),
-                node.template.ref.kind,
-            )
-            for node in nodes
-        ),
-        _runtime_views(outcome, compiled),
-        agent.document.path if (agent := outcome.graph.candidate.agent) else None,
-    )
+def _add_agent(
+    overview: Overview, path: str, name: str, isolation: Isolation, runtime: str, manifests: list[Dependency]
+) -> None:
+    facts = {
+        "path": path,
+        "name": name,
+        "template": manifests[0].name,
+        "isolation": isolation.value,
+        "parent": path.rpartition("/")[0] if path else None,
+        "runtime": runtime,
+    }
+    overview.members.append(Member(path, manifests, facts))
+    overview.runtimes[runtime] = {"path": runtime, "actorTemplate": None, "egress": [], "bindings": []}
 
 
-def _v0_view(agent: V0Agent) -> PairView:
-    return PairView(
-        agent.pair,
-        "" if agent.compiled else _failure_reason(agent.diagnostics, blocked=False),
-        HarnessView(""),
-        tuple(
-            AgentView(
-                member.path,
-                member.path.rpartition("/")[2] or member.name,
-                member.name,
-                Isolation.DEDICATED if member.path else Isolation.SHARED,
-                member.path.rpartition("/")[0] if member.path else None,
-                member.path,
-                member.document.path if member.document else "",
-                _merge_duplicates(_v0_dependencies(member)),
-                member.document.ref.kind if member.document else "Agent",
-            )
-            for member in agent.members
-        ),
-        tuple(RuntimeView(member.path) for member in agent.members),
-    )
-
-
-def _v0_dependencies(member: Member) -> Iterator[Dependency]:
-    yield from image_dependency(member.image)
-    for use in (use for use in member.uses if use.referrer is member.document and "agent" not in use.tool):
-        tools = tuple(get_list(use.tool, "mcpServer", "toolNames") or [ALL_TOOLS]) if use.is_server else ()
-        indirect = (other for other in member.uses if other.referrer in use.definitions)
-        for reference, details, through in (
-            (use, tools, ""),
-            *((other, (), f"{use.kind}/{use.name}") for other in indirect),
-        ):
-            path = reference.definitions[0].path if reference.definitions else None
-            yield Dependency(reference.kind, reference.name, details, reference.keys, through, path)
-    for artifact in pin_skills(member):
-        if source := parse_safe_identity(dict(artifact.source)):
-            yield _artifact(source, (artifact.skills[0].name,))
-
-
-def _harness_view(outcome: PairOutcome, preparation: Preparation) -> HarnessView:
-    harness = outcome.graph.candidate.harness
-    if harness is None:
-        return HarnessView(outcome.pair.harness)
-    image = effective_image(harness, preparation.policy)
-    uses = harness_dependencies(harness, image, preparation.inventory)
-    return HarnessView(harness.name, harness.variant, harness.document.path, uses)
-
-
-def _runtime_views(outcome: PairOutcome, compiled: CompiledPair | None) -> tuple[RuntimeView, ...]:
-    if compiled is None:
-        return tuple(RuntimeView(boundary.path) for boundary in outcome.graph.boundaries)
-    return tuple(
-        RuntimeView(
-            boundary.bundle.path,
-            manifest.name if manifest else "",
-            boundary.bundle.egress,
-            tuple(f"{binding.header} of {binding.hostname}" for binding in boundary.bindings),
+def _read_pair(outcome: PairOutcome, preparation: Preparation, tracer: Tracer) -> Overview:
+    compiled, namespace = outcome.compiled or outcome.attempted, outcome.pair.namespace
+    overview = Overview(outcome.pair, _find_problem(outcome, outcome.diagnostics))
+    overview.harness = Dependency("Harness", outcome.pair.harness, namespace)
+    if harness := outcome.graph.candidate.harness:
+        overview.harness = _read_manifest(harness.document, namespace, tracer)
+        overview.harness.details.append(harness.variant)
+        overview.harness.add_image(effective_image(harness, preparation.policy))
+    for node in outcome.graph.tree.nodes if outcome.graph.tree else ():
+        resolved = compiled.resolved.get(node.template.key) if compiled else None
+        keyed = replace(tracer, keys=_find_keys(resolved) if resolved else {})
+        manifests = [_read_manifest(node.template.document, namespace, keyed)]
+        for skill in node.template.skills:
+            manifests[0].add_artifact(skill.source, [skill.name])
+        for plugin in node.template.plugins:
+            manifests[0].add_artifact(plugin.source, plugin.skills)
+        if node.agent and manifests[0].kind == "Agent":  # The template is inline.
+            keyed.add_references(manifests[0], node.agent.document)
+        elif node.agent:
+            manifests.append(_read_manifest(node.agent.document, namespace, tracer))
+        _add_agent(overview, node.path, node.name, node.isolation, node.boundary, manifests)
+    if not overview.members and (agent := outcome.graph.candidate.agent):
+        overview.shared.append(_read_manifest(agent.document, namespace, tracer))
+    for boundary, manifest in compiled.boundaries if compiled else ():
+        overview.runtimes[boundary.bundle.path].update(
+            actorTemplate=manifest.name if manifest else None,
+            egress=list(boundary.bundle.egress),
+            bindings=[f"{binding.header} of {binding.hostname}" for binding in boundary.bindings],
         )
-        for boundary, manifest in compiled.boundaries
-    )
+    return overview
 
 
-def _platform_view(outcome: AgentOutcome, preparation: Preparation) -> PlatformView:
-    inventory, ref = preparation.inventory, outcome.ref
-    agent = inventory.platform_agents.get((ref.namespace, ref.name))
-    plugins = (plugin for plugin in inventory.agent_plugins.values() if _belongs_to(plugin, ref))
-    problem = "" if outcome.compiled is not None else _failure_reason(outcome.errors, blocked=outcome.blocked)
-    return PlatformView(
-        ref,
-        problem,
-        agent.document.path if agent is not None else None,
-        tuple(
-            _plugin_view(plugin, outcome.compiled, preparation)
-            for plugin in sorted(plugins, key=lambda plugin: plugin.name)
-        ),
-    )
+def _find_keys(resolved: ResolvedTemplate) -> dict[tuple[str, str], set[str]]:
+    """Return the keys that a prompt includes, and those that a model's provider reads."""
+    keys: dict[tuple[str, str], set[str]] = {}
+    for name, key in resolved.prompt.used:
+        keys.setdefault(("ConfigMap", name), set()).add(key)
+    for variable in resolved.provider.env if resolved.provider else ():
+        if isinstance(variable.value, SecretKeyRef):
+            keys.setdefault(("Secret", variable.value.name), set()).add(variable.value.key)
+    return keys
 
 
-def _belongs_to(plugin: AgentPlugin, ref: PlatformAgentRef) -> bool:
-    return (plugin.namespace, plugin.agent) == (ref.namespace, ref.name)
+def _read_v0_agent(agent: V0Agent, tracer: Tracer) -> Overview:
+    overview = Overview(agent.pair, _find_problem(agent, agent.diagnostics))
+    for member in agent.members:
+        namespace, _, name = member.name.rpartition("/")
+        manifest = Dependency("Agent", name, namespace or agent.pair.namespace)
+        if document := member.document or (None if member.path else agent.document):
+            manifest = _read_manifest(document, manifest.namespace, tracer)
+        manifest.add_image(member.image)
+        for artifact in pin_skills(member):
+            if source := parse_safe_identity(dict(artifact.source)):
+                manifest.add_artifact(source, [artifact.skills[0].name])
+        isolation = Isolation.DEDICATED if member.path else Isolation.SHARED
+        _add_agent(
+            overview, member.path, member.path.rpartition("/")[2] or name, isolation, member.path, [manifest]
+        )
+    return overview
 
 
-def _plugin_view(plugin: AgentPlugin, compiled: CompiledAgent | None, preparation: Preparation) -> PluginView:
-    statuses = compiled.statuses if compiled is not None else ()
-    status = next((item for item in statuses if item.plugin == plugin), None)
-    image = compiled.image_of(plugin) if compiled is not None else None
-    return PluginView(
-        plugin.name,
-        plugin.profile or "default",
-        status.reason if status is not None else "",
-        status.is_ready if status is not None else False,
-        compiled is not None and plugin in compiled.rendered,
-        plugin.document.path,
-        plugin_dependencies(plugin, image.digest if image is not None else "", preparation.inventory),
-    )
+def _read_platform_agent(outcome: AgentOutcome, preparation: Preparation, tracer: Tracer) -> Overview:
+    inventory, ref, compiled = preparation.inventory, outcome.ref, outcome.compiled
+    manifest = Dependency("PlatformAgent", ref.name, ref.namespace)
+    if agent := inventory.platform_agents.get((ref.namespace, ref.name)):
+        manifest = _read_manifest(agent.document, ref.namespace, tracer)
+    members = [Member("", [manifest], {"name": ref.name})]
+    statuses = {status.plugin.name: status for status in compiled.statuses} if compiled else {}
+    for _, plugin in sorted(inventory.agent_plugins.items()):
+        if (plugin.namespace, plugin.agent) == (ref.namespace, ref.name):
+            status, image = statuses.get(plugin.name), compiled and compiled.image_of(plugin)
+            manifest = _read_manifest(plugin.document, ref.namespace, tracer)
+            manifest.add_image(plugin.image, image.digest if image else "")
+            facts = {
+                "name": plugin.name,
+                "profile": plugin.profile or "default",
+                "status": status and status.reason,
+                "ready": bool(status and status.is_ready),
+                "rendered": bool(compiled and plugin in compiled.rendered),
+            }
+            members.append(Member(plugin.name, [manifest], facts))
+    return Overview(ref, _find_problem(outcome, outcome.errors), members)
 
 
-def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
-    """Return the reason code for why an agent failed, taken from its first false status condition."""
-    conditions = derive_conditions(diagnostics, blocked=blocked)
+def _find_problem(outcome: PairOutcome | V0Agent | AgentOutcome, diagnostics: Iterable[Diagnostic]) -> str:
+    """Return the reason of an agent's first false status condition, or "" if it compiles."""
+    if outcome.compiled:
+        return ""
+    conditions = derive_conditions(diagnostics, blocked=outcome.blocked)
     return next((condition.reason for condition in conditions if not condition.status), "Blocked")
-
-
-def template_dependencies(
-    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
-) -> tuple[Dependency, ...]:
-    """List the model, MCP servers, prompt sources and artifacts that an AgentTemplate depends on.
-
-    `resolved` is the template with its references looked up. If it is None, the result cannot say which
-    ConfigMap keys the prompt includes.
-    """
-    dependencies = [
-        *_model_dependencies(
-            template.model_config, template.namespace, inventory, resolved.provider if resolved else None
-        ),
-        *_server_dependencies(template, inventory),
-        *_prompt_dependencies(template, inventory, resolved),
-        *_artifact_dependencies(template),
-    ]
-    if isinstance(schema := template.output_schema, ConfigMapKeyRef):
-        dependencies.append(_config_map(schema.name, schema.key, template.namespace, inventory))
-    return _merge_duplicates(dependencies)
-
-
-def harness_dependencies(harness: Harness, image: str, inventory: Inventory) -> tuple[Dependency, ...]:
-    """List a Harness's image, the Secrets in its environment, and its models for memory and compaction."""
-    secrets = (entry.credential for entry in harness.env if entry.credential is not None)
-    direct = (_secret(reference, harness.namespace, inventory) for reference in secrets)
-    dependencies = [*image_dependency(image), *direct]
-    for settings in (harness.memory, harness.compaction):
-        if settings is not None:
-            dependencies += _model_dependencies(settings.model_config, harness.namespace, inventory, None)
-    return _merge_duplicates(dependencies)
-
-
-def plugin_dependencies(plugin: AgentPlugin, digest: str, inventory: Inventory) -> tuple[Dependency, ...]:
-    """List a plugin's image, and the Secrets and ConfigMaps in its environment."""
-    dependencies = list(image_dependency(plugin.image, digest))
-    for variable in plugin.env:
-        source = variable.source or {}
-        if secret := _parse_key_ref(source.get("secretKeyRef")):
-            dependencies.append(_secret(SecretKeyRef(*secret), plugin.namespace, inventory))
-        if config_map := _parse_key_ref(source.get("configMapKeyRef")):
-            dependencies.append(_config_map(*config_map, plugin.namespace, inventory))
-    return _merge_duplicates(dependencies)
-
-
-def image_dependency(reference: str, digest: str = "") -> Iterator[Dependency]:
-    """Yield the dependency on an image, unless the reference is empty."""
-    if reference:
-        aliases = _image_aliases(reference)
-        details = () if not digest or reference.endswith(digest) else (digest,)
-        yield Dependency("Image", reference, details, aliases=(*aliases, *filter(None, (digest,))))
-
-
-def _policy_dependencies(agent: Agent | None, inventory: Inventory) -> Iterator[Dependency]:
-    if agent is None:
-        return
-    for name in agent.egress_policies:
-        policy = inventory.egress_policies.get((agent.namespace, name))
-        destinations = policy.destinations if policy else ()
-        origins = tuple(destination.origin for destination in destinations)
-        direct = Dependency("EgressPolicy", name, origins, path=policy.document.path if policy else None)
-        yield direct
-        for destination in destinations:
-            if isinstance(destination.credential, SecretKeyRef):
-                yield _secret(destination.credential, agent.namespace, inventory, direct.label)
-
-
-def _model_dependencies(
-    name: str | None, namespace: str, inventory: Inventory, provider: Provider | None
-) -> Iterator[Dependency]:
-    if name is None:
-        return
-    model = inventory.model_configs.get((namespace, name))
-    if model is None:
-        yield Dependency("ModelConfig", name)
-        return
-    direct = Dependency("ModelConfig", model.name, (model.model, model.provider), path=model.document.path)
-    yield direct
-    for reference in _model_secrets(model, provider):
-        yield _secret(reference, model.namespace, inventory, direct.label)
-    if endpoint := _parse_key_ref((model.spec.get("foundry") or {}).get("endpointFrom")):
-        yield _config_map(*endpoint, model.namespace, inventory, direct.label)
-
-
-def _model_secrets(model: ModelConfig, provider: Provider | None) -> Iterator[SecretKeyRef]:
-    if provider is not None:
-        yield from (variable.value for variable in provider.env if isinstance(variable.value, SecretKeyRef))
-    elif name := model.spec.get("apiKeySecret"):
-        yield SecretKeyRef(str(name), str(model.spec.get("apiKeySecretKey") or ""))
-    tls = model.spec.get("tls") or {}
-    if name := tls.get("caCertSecretRef"):
-        yield SecretKeyRef(str(name), str(tls.get("caCertSecretKey") or ""))
-
-
-def _server_dependencies(template: AgentTemplate, inventory: Inventory) -> Iterator[Dependency]:
-    for binding in template.tools:
-        if not isinstance(binding, McpBinding):
-            continue
-        key = (binding.server_kind, template.namespace, binding.server_name)
-        server = inventory.mcp_servers.get(key)
-        path = server.document.path if server is not None else None
-        direct = Dependency(
-            binding.server_kind, binding.server_name, binding.tools or (ALL_TOOLS,), path=path
-        )
-        yield direct
-        for header in server.headers if server is not None else ():
-            if isinstance(header.value, SecretKeyRef):
-                yield _secret(header.value, template.namespace, inventory, direct.label)
-            elif isinstance(header.value, ConfigMapKeyRef):
-                reference = (header.value.name, header.value.key)
-                yield _config_map(*reference, template.namespace, inventory, direct.label)
-        if server is not None and server.tls is not None and server.tls.ca_cert is not None:
-            yield _secret(server.tls.ca_cert, template.namespace, inventory, direct.label)
-
-
-def _prompt_dependencies(
-    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
-) -> Iterator[Dependency]:
-    prompt = template.system_prompt
-    if isinstance(prompt, ConfigMapKeyRef):
-        yield _config_map(prompt.name, prompt.key, template.namespace, inventory)
-    for source in template.prompt_sources or ():
-        declared = _config_map(source.config_map, "", template.namespace, inventory)
-        yield declared if resolved is None else replace(declared, keys=())
-    for name, key in resolved.prompt.used if resolved is not None else ():
-        yield _config_map(name, key, template.namespace, inventory)
-
-
-def _artifact_dependencies(template: AgentTemplate) -> Iterator[Dependency]:
-    for skill in template.skills:
-        yield _artifact(skill.source, (skill.name,))
-    for plugin in template.plugins:
-        yield _artifact(plugin.source, plugin.skills)
-
-
-def _artifact(source: ArtifactSource, skills: tuple[str, ...]) -> Dependency:
-    name, *others = _origin_aliases(source.origin)
-    location = f"{name}//{source.path}" if source.path else name
-    return Dependency("Artifact", location, skills, aliases=(name, *others))
-
-
-def _origin_aliases(origin: Origin) -> tuple[str, ...]:
-    """Return the names by which a user can look up an artifact, starting with the most specific.
-
-    For Git, these include `<url>@<commit>`, the URL and the commit. Credentials in the URL are hidden.
-    """
-    if isinstance(origin, OciSource):
-        reference = origin.reference.rpartition("://")[2]
-        return (reference, *_image_aliases(reference))
-    if isinstance(origin, GitSource):
-        url = redact_url(origin.url)
-        return (f"{url}@{origin.commit}", url, url.removesuffix(".git"), origin.commit)
-    location = f"s3://{origin.bucket}/{origin.key}"
-    return (f"{location}?versionId={origin.version_id}", location, f"s3://{origin.bucket}")
-
-
-def _image_aliases(reference: str) -> tuple[str, ...]:
-    """Return shorter names for an image: its reference without the digest, its repository, its digest."""
-    location, _, digest = reference.partition("@")
-    directory, separator, last = location.rpartition("/")
-    untagged = f"{directory}{separator}{last.partition(':')[0]}"
-    return tuple(dict.fromkeys(filter(None, (location, untagged, digest))))
-
-
-def _secret(reference: SecretKeyRef, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
-    secret = inventory.secrets.get((namespace, reference.name))
-    path = secret.document.path if secret is not None else None
-    return Dependency("Secret", reference.name, (), _keys(reference.key), through, path)
-
-
-def _config_map(name: str, key: str, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
-    config_map = inventory.config_maps.get((namespace, name))
-    path = config_map.document.path if config_map is not None else None
-    return Dependency("ConfigMap", name, (), _keys(key), through, path)
-
-
-def _keys(key: str) -> tuple[str, ...] | None:
-    return (key,) if key else None
-
-
-def _parse_key_ref(reference: Mapping[str, object] | None) -> tuple[str, str] | None:
-    """Return (name, key) from a `secretKeyRef` or `configMapKeyRef`, or None if it has no name."""
-    if not isinstance(reference, dict) or not reference.get("name"):
-        return None
-    return str(reference["name"]), str(reference.get("key") or "")
-
-
-def _merge_duplicates(dependencies: Iterable[Dependency]) -> tuple[Dependency, ...]:
-    """Merge dependencies on the same object into one that lists all the keys, tools or skills used."""
-    merged: dict[tuple[str, str, str], Dependency] = {}
-    for use in dependencies:
-        existing = merged.setdefault((use.kind, use.name, use.through), use)
-        keys = None
-        if existing.keys is not None and use.keys is not None:
-            keys = tuple(dict.fromkeys((*existing.keys, *use.keys)))
-        details = tuple(dict.fromkeys((*existing.details, *use.details)))
-        merged[use.kind, use.name, use.through] = replace(existing, details=details, keys=keys)
-    return tuple(merged.values())

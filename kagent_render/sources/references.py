@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
+from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import (
     get_field,
@@ -132,6 +133,16 @@ def list_references(document: Document) -> list[Reference]:
             _collect(document, document.value.get(key), (key,), found)
         _references[document] = list(dict.fromkeys(found))
     return _references[document]
+
+
+def locate_references(document: Document) -> Iterator[tuple[Reference, FieldPath]]:
+    """Yield each reference in `spec` with its field, which is empty if a controller adds the reference."""
+    yield from ((reference, ()) for reference in _list_implied(document))
+    for at, text in walk_fields(document.value.get("spec"), ("spec",)):
+        keys, found = tuple(key for key in at if isinstance(key, str)), list[Reference]()
+        if _ROUTING_FIELDS.isdisjoint(keys):
+            _collect(document, text, keys, found, get_field(document.value, *at[:-1]))
+        yield from ((reference, at) for reference in found)
 
 
 def _collect(

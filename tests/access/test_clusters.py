@@ -202,6 +202,14 @@ def test_drift(cluster: Cluster, repo: Repository) -> None:
     assert "ops/stray" in json.dumps(result.json["agents"])
 
 
+def test_graph_reaches_the_same_roles(cluster: Cluster, repo: Repository) -> None:
+    repo.write({"all.yaml": to_yaml(OBJECTS)})
+    role = next(entry["roleRef"] for entry in OBJECTS if "roleRef" in entry)
+    arguments = ("graph", "--impact", f"{role['kind']}/{role['name']}")
+    live = cluster.run(Path("/"), *arguments, "-o", "json").json["reaches"]
+    assert live == repo.run(*arguments).json["reaches"] != []
+
+
 def test_no_write_and_no_secret(cluster: Cluster, repo: Repository) -> None:
     repo.write({"all.yaml": to_yaml(OBJECTS)})
     names = ("--raw=secrets", "../secrets/medic", "secrets/medic")

@@ -80,6 +80,11 @@ def test_unknown_name(project: Path, args: tuple[str, ...], snapshot: SnapshotAs
 QUERIES = [
     ("ModelConfig/aws", ["team/critic", "team/helper", PAIR]),
     ("RemoteMCPServer/search", [PAIR]),
+    ("team/remotemcpserver/search", [PAIR]),
+    ("Harness/runtime", ALL[:3]),
+    ("registry.example.com/runtime", ALL[:3]),
+    ("AgentPlugin/probe", ["lab/keeper"]),
+    ("PlatformAgent/keeper", ["lab/keeper"]),
     ("ConfigMap/texts/rules", [PAIR]),
     ("inputs.yaml", ["team/critic", "team/helper", PAIR]),
     ("./helper.yaml", ["team/helper", PAIR]),
@@ -94,6 +99,11 @@ def test_impact_lists_dependents(project: Path, query: str, expected: list[str])
     result = graph(project, "--impact", query)
     assert result.status == 0
     assert headings(result) == expected
+
+
+@pytest.mark.parametrize("query", ["ops/ModelConfig/aws", "aws", "", "/", "ConfigMap/texts/none/more"])
+def test_impact_of_nothing(project: Path, query: str) -> None:
+    assert graph(project, "--impact", query).status == 2
 
 
 def test_impact_without_dependents(project: Path) -> None:
@@ -112,14 +122,17 @@ def test_impact_shows_chain_and_binding(project: Path) -> None:
 
 def test_json_output(project: Path) -> None:
     document = graph(project, "-o", "json").json
-    assert list(document) == ["pairs", "platformAgents", "diagnostics", "changed"]
+    assert list(document) == ["pairs", "platformAgents", "unreviewed", "diagnostics", "changed"]
     lead = next(pair for pair in document["pairs"] if pair["template"] == "lead")
     assert [(agent["path"], agent["isolation"], agent["runtime"]) for agent in lead["agents"]] == [
         ("", "Dedicated", ""),
         ("helper", "Shared", ""),
         ("critic", "Dedicated", "critic"),
     ]
-    assert lead["agents"][0]["uses"][-1] == {
+    assert next(use for use in lead["agents"][0]["uses"] if use["kind"] == "ConfigMap") == {
+        "namespace": "team",
+        "environment": "",
+        "risks": [],
         "kind": "ConfigMap",
         "name": "texts",
         "keys": ["rules"],
@@ -129,7 +142,7 @@ def test_json_output(project: Path) -> None:
     }
     assert [runtime["path"] for runtime in lead["runtimes"]] == ["", "critic"]
     plugins = {plugin["name"]: plugin for agent in document["platformAgents"] for plugin in agent["plugins"]}
-    assert [use["kind"] for use in plugins["stockout"]["uses"]] == ["Image", "Secret"]
+    assert {use["kind"] for use in plugins["stockout"]["uses"]} == {"Image", "Secret"}
 
 
 def test_impact_json_output(project: Path) -> None:
