@@ -241,7 +241,7 @@ class Accounts:
         # A binding in Git is no proof that there is no other. Kubernetes creates `default` without roles.
         is_defined = not environment.assumed.issuperset(environment.find("ServiceAccount", *name))
         if not (is_defined or is_generated or name[1] == "default"):
-            assumption = assumption or f"{title} is not in the repository"
+            assumption = assumption or f"{title} was not found"
         if assumption := assumption or environment.assumption:
             roles.append(BoundRole(ANY, EVERYTHING, assumption=assumption))
         return Account(name, roles, user._replace(text=title))

@@ -365,7 +365,7 @@ class Profiler:
             if name := str(get_field(referrer.value, *at, "name") or ""):
                 found = self._find(referrer, "AgentTemplate", profile.namespace, name)
                 if self._is_missing(referrer, found):
-                    reason = Step(f"AgentTemplate {name} is not in the repository", referrer, at)
+                    reason = Step(f"AgentTemplate {name} was not found", referrer, at)
                     profile.add_unknown(member, reason, "AgentTemplate", name)
                 templates.extend((new, ("spec",), member) for new in found if new not in profile.documents)
                 profile.documents |= dict.fromkeys(found, profile.namespace)
@@ -394,7 +394,7 @@ class Profiler:
             kind, namespace, name = _read_reference(reference, "EgressPolicy", profile.namespace)
             policies = self._find(agent, kind, namespace, name)
             if self._is_missing(agent, policies):
-                reason = Step(f"{kind} {name} is not in the repository", agent, ("spec", "egressPolicyRefs"))
+                reason = Step(f"{kind} {name} was not found", agent, ("spec", "egressPolicyRefs"))
                 profile.add_unknown("", reason, kind, name)
             for policy in policies:
                 profile.documents[policy] = namespace
@@ -430,7 +430,7 @@ class Profiler:
                 # We do not know how kagent runs agents that call each other.
                 is_cycle = not {*callers, written}.isdisjoint(found)
                 if is_cycle or self._is_missing(written, found):
-                    problem = "is part of a cycle" if is_cycle else "is not in the repository"
+                    problem = "is part of a cycle" if is_cycle else "was not found"
                     profile.add_unknown(child, step._replace(text=f"{kind} {name} {problem}"), home, name)
                 for document in found:
                     self._add_v0_agent(profile, document, home, child, (*callers, written))

@@ -145,7 +145,7 @@ class Rbac:
         copies = self._find(kind, name, ref.namespace)
         roles = [role for copy in copies for role in self._aggregate(copy)]
         if not roles:
-            assumption = f"the rules of {kind} {name} are not in the repository"
+            assumption = f"the rules of {kind} {name} were not found"
             yield BoundRole(namespace, EVERYTHING, binding, assumption=assumption)
         for role in dict.fromkeys(roles):
             yield BoundRole(namespace, self._read_rules(role), binding, role)

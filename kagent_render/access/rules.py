@@ -181,7 +181,7 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         if document.ref.kind in ("ModelConfig", "Memory"):
             yield from _list_model_credentials(document, namespace, environment)
     for step in profile.missing_models:
-        text = f"go to ModelConfig {step.text}, which is not in the repository"
+        text = f"go to ModelConfig {step.text}, which was not found"
         yield Grant(("model", step.text), _CONVERSATIONS, text, (step,))
     for pod in profile.pods:
         yield from _list_pod_credentials(pod)

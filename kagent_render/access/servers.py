@@ -103,7 +103,7 @@ class Server:
             if program := recognize_host(host, options if host == called and ".." not in segments else {}):
                 self.programs.append((program, Account(("", host), [], Step(""))))
             else:
-                self.gaps.append(Step(f"{host} is outside the repository"))
+                self.gaps.append(Step(f"{host} is an external host"))
 
     def _add_ends(self) -> None:
         for namespace, name in self.route.dead_ends:
@@ -119,9 +119,7 @@ class Server:
             if program:
                 self.programs.append((program, account))
             else:
-                self.gaps.append(
-                    Step(f"the path ends at {namespace}/{name}, whose workload is not in the repository")
-                )
+                self.gaps.append(Step(f"the path ends at {namespace}/{name}, whose workload was not found"))
         # A gateway with several targets puts each target's name before the names of its tools.
         for document in self.route.objects:
             for target in get_list(document.value, "spec", "mcp", "targets"):

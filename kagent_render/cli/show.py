@@ -61,7 +61,7 @@ _PROMPT_LINES: Final = 4
 _MAX_VERTICES: Final = 80
 _SUMMARY_COLUMN: Final = 11
 _SUMMARY_LINES: Final = 3
-_UNKNOWN: Final = "not in the project"
+_UNKNOWN: Final = "not found"
 _TITLES: Final = {topic.name: topic.title for topic in topics.TOPICS}
 _NOTABLE_SETTINGS: Final = (
     topics.COMMAND.name,

@@ -231,7 +231,7 @@ REFUSALS = {
     "uses it too": (files(backup=workload("ops/backup", image="example.com/backup")), "read-only"),
     "grant more": (files(roles=grant("narrow", rule("delete", "pods"))), "read-only"),
     "grant it more": (files(roles=binding("a", "view")), "read-only --edit-in shop"),
-    "not in the repository": (files(roles=binding("a", "missing")), "read-only"),
+    "were not found": (files(roles=binding("a", "missing")), "read-only"),
     "already exists": (files(other=binding("admin-view", "view", "shop/web")), "read-only"),
     "kube-system, it could take over": ({}, "read-only --edit-in kube-system"),
     "argocd, it could take over": ({}, "read-only --edit-in argocd"),
