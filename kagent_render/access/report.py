@@ -6,10 +6,11 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.access.claims import ANNOTATION
 from kagent_render.access.entrances import list_entrances
+from kagent_render.access.environments import Environment
 from kagent_render.access.profiles import SANDBOXED_SHELL, Profile, ToolPower
 from kagent_render.access.rbac import ANY, Permissions
 from kagent_render.access.servers import Server
@@ -17,9 +18,6 @@ from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.routes import NamespacedName
-
-if TYPE_CHECKING:
-    from kagent_render.access.evaluation import Access
 
 _PHRASES: Final = {
     Ability.READ_SECRETS: "read Secrets",
@@ -217,9 +215,10 @@ def list_services(server: Server) -> list[NamespacedName]:
     return [*server.route.dead_ends, *((ref.namespace or server.namespace, ref.name or "") for ref in hops)]
 
 
-def describe_installation(access: Access, agents: Collection[Profile]) -> dict[str, Any]:
-    """Return an entry of `installations`, with the shells and entrances of kagent and of some `agents`."""
-    profiles = [profile for profile in access.profiles if profile in agents or not profile.document]
+def describe_installation(
+    environment: Environment, login_mode: str, profiles: Iterable[Profile]
+) -> dict[str, Any]:
+    """Return an entry of `installations`, with the shells and entrances of some `profiles`."""
     services, shells = set(), []
     for profile in profiles:
         services.update(profile.services, *map(list_services, profile.servers))
@@ -227,7 +226,7 @@ def describe_installation(access: Access, agents: Collection[Profile]) -> dict[s
             shells.append({"agent": f"{profile.namespace}/{profile.name}", "harness": profile.harness})
     entrances = {}
     for namespace, name in sorted(services):
-        for entrance in list_entrances(access.environment, namespace, name):
+        for entrance in list_entrances(environment, namespace, name):
             entry = {
                 "service": f"{namespace}/{name}".lstrip("/"),
                 "way": entrance.way,
@@ -236,8 +235,8 @@ def describe_installation(access: Access, agents: Collection[Profile]) -> dict[s
             }
             entrances[repr(entry)] = entry
     return {
-        "environment": access.environment.name,
-        "loginMode": access.installation.login_mode or None,
+        "environment": environment.name,
+        "loginMode": login_mode or None,
         "shells": shells,
         "entrances": list(entrances.values()),
     }

@@ -98,12 +98,10 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     has_paths = options.verbose or options.format != "text" or is_narrow
     groups = list(_describe_projects(projects, has_paths, options.format))
     agents = [agent for group in groups for agent in group]
-    selected = {profile for project in projects for profile in project.profiles}
-    accesses = dict.fromkeys(access for project in projects for access in project.access)
     document = {
         "version": JSON_VERSION,
         "agents": agents,
-        "installations": [describe_installation(access, selected) for access in accesses],
+        "installations": list(_describe_installations(projects)),
         "unreviewed": [file.to_json() for file in list_unreviewed(projects)],
     }
     if options.format == "json":
@@ -137,6 +135,14 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     for report in reports if options.format != "json" else ():
         print_diagnostics(report, options)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
+
+
+def _describe_installations(projects: Sequence[Selection]) -> Iterator[_Json]:
+    selected = {profile for project in projects for profile in project.profiles}
+    for access in dict.fromkeys(access for project in projects for access in project.access):
+        # kagent's own Services belong to no agent.
+        profiles = [profile for profile in access.profiles if profile in selected or not profile.document]
+        yield describe_installation(access.environment, access.installation.login_mode, profiles)
 
 
 def _format_summary(document: _Json, style: Style, *, is_whole: bool) -> Iterator[str]:
