@@ -84,7 +84,7 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
                     baseline = own if grant.is_per_agent else shared
                     if remainder := baseline.subtract(grant):
                         gains.append(_Gain(profile, remainder, baseline.list_lost_guards(grant)))
-            for cause, group in _group_by_cause(gains, old_profiles):
+            for cause, group in _group_by_cause(rule, gains, old_profiles):
                 comparison.findings.append(_describe(rule, cause, group))
                 for profile in {gain.profile for gain in group}:
                     comparison.by_profile[profile].append(comparison.findings[-1])
@@ -159,7 +159,9 @@ def _read_purpose(profile: Profile) -> tuple[str, ...]:
 # The rest only words the findings. It cannot change a verdict.
 
 
-def _group_by_cause(gains: Sequence[_Gain], base: Sequence[Profile]) -> Iterator[tuple[Step, list[_Gain]]]:
+def _group_by_cause(
+    rule: str, gains: Sequence[_Gain], base: Sequence[Profile]
+) -> Iterator[tuple[Step, list[_Gain]]]:
     """Group gains by the object whose edit causes them, so that ten agents of one role make one finding."""
     groups: dict[object, tuple[Step, list[_Gain]]] = {}
     for gain in gains:
@@ -170,7 +172,8 @@ def _group_by_cause(gains: Sequence[_Gain], base: Sequence[Profile]) -> Iterator
         # All objects of a downloaded chart start at its release. If nothing on the path was edited, the cause
         # is shared, as a flag of the server is.
         key = cause._replace(field=()).position if edited else gain.grant.subject
-        groups.setdefault(key, (cause, []))[1].append(gain)
+        # It takes several objects to define a server.
+        groups.setdefault((rule == "workload" and gain.grant.subject) or key, (cause, []))[1].append(gain)
     return iter(groups.values())
 
 

@@ -22,13 +22,14 @@ from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, rea
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
 from kagent_render.access.rbac import ANY, EVERYTHING
-from kagent_render.access.report import format_permissions
+from kagent_render.access.report import format_names, format_permissions
 from kagent_render.access.servers import Server, normalize_address
 from kagent_render.access.steps import Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
+from kagent_render.manifests.credentials import format_command, must_hide
 from kagent_render.manifests.objects import (
     get_field,
     get_list,
@@ -377,7 +378,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
-            yield Grant(("url", url), subject, f"has a new URL at {_name_host(connection)}", path)
+            yield Grant(("url", url), subject, f"is called at a new URL on {_name_host(connection)}", path)
             yield Grant(
                 ("headers", server.address),
                 subject,
@@ -481,13 +482,22 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
         elif not _LOGGING.fullmatch(f"{name}={value}"):
             # The version of a package is like the tag of an image.
             unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}([a-z-][\w.]*)?|latest)(?=\s|$)", "", value)
-            yield _own(pod.name, (name, unversioned), f"has a new value for {name}", step)
+            yield _own(pod.name, (name, unversioned), _describe_setting(pod, name, value), step)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
             if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(f"{name}="):
                 guards.add(Guard(name, step._replace(text=name)))
     yield replace(
         _own(pod.name, "restrictions", "", pod.step()), guards=frozenset(guards), is_only_guards=True
     )
+
+
+def _describe_setting(pod: Pod, name: str, value: str) -> str:
+    """Word a setting. Its value is shown only if it is short and cannot be a credential."""
+    key = name.rpartition(" ")[2]
+    is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-\w", key)
+    if is_plain and pod_template(pod.document) and not must_hide(key, value):
+        return f"runs with {name} {format_command(value.split())}".strip()
+    return f"has a new value for {name}"
 
 
 def _list_privileges(pod: Pod) -> Iterator[Setting]:
@@ -793,7 +803,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
 def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
     unknown = read_unknown_fields(v0.as_v1alpha2(document)) if is_input(document) else document.value
     for key, value in as_mapping(unknown.get("spec")).items():
-        step, text = step_at(document, "spec", key), f"has a setting in `spec.{key}` whose effect is unknown"
+        step, inner = step_at(document, "spec", key), format_names(as_mapping(value))
+        text = f"has a setting whose effect is unknown in spec.{key} {inner and f'({inner})'}".strip()
         yield Grant(
             (document.ref.kind, namespace, document.ref.name, key, freeze(value)), step.text, text, (step,)
         )

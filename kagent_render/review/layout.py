@@ -28,7 +28,7 @@ from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_
 
 _MAX_CARDS: Final = 2
 """With more new agents than this, as when a chart is installed, each gets one line."""
-_MAX_NAMES: Final = 12
+_MAX_NAMES: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,6 @@ class Block:
         return (
             RISK not in marks,
             FAILURE not in marks,
-            self.title != "Not reviewed",
             Effect.WIDENS not in effects,
             Effect.NARROWS not in effects,
         )
@@ -86,11 +85,13 @@ def build_blocks(review: Review) -> list[Block]:
         blocks.append(
             Block(
                 "Removed",
-                [Line("-", format_list(map(format_title, removed), 4 * _MAX_NAMES), Effect.NARROWS)],
+                [Line("-", format_list(map(format_title, removed), 10 * _MAX_NAMES), Effect.NARROWS)],
             )
         )
     if review.unreviewed:
-        blocks.append(Block("Not reviewed", list(_describe_unreviewed(review))))
+        blocks.append(
+            Block("Not reviewed", sorted(_describe_unreviewed(review), key=lambda line: line.mark != RISK))
+        )
     # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
     findings = list(_describe_findings(review))
     blocks.sort(key=lambda block: block.rank)

@@ -461,6 +461,8 @@ def format_verdict(review: Review) -> str:
         rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
+    elif review.widens and not review.head_errors:
+        parts.append("no risk found")
     elif not review.subjects and not review.unreviewed:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
     return " · ".join(parts)
