@@ -120,9 +120,10 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
             print_projects(
                 projects, options, lambda at, style: _format_all(groups[at], style, options.verbose)
             )
+        elif options.reads_cluster:
+            click.echo("For causes, run `kagent-render show --cluster AGENT`.")
         else:
-            source = " --cluster" if options.reads_cluster else ""
-            click.echo(f"For the causes, run `kagent-render show{source} AGENT`.")
+            click.echo("For causes, run `kagent-render show AGENT`. For fixes, `kagent-render harden`.")
         profiles = (profile for project in projects for profile in project.profiles)
         for line in format_claim_templates(profiles) if has_paths else ():
             click.echo(printable(line))
