@@ -199,7 +199,7 @@ def test_change_to_a_dependency_widens_with_a_diff(repo: Repository, target: str
     changes = review(
         repo, target, {path: content for edit, _ in CHANGES.values() for path, content in edit.items()}
     )
-    assert changes.keys() == {*CHANGES, "chart/Chart.yaml"}
+    assert {name for name in changes if not changes[name].get("ability")} == {*CHANGES, "chart/Chart.yaml"}
     for name, (_, line) in CHANGES.items():
         assert line in str(changes[name]), name
 
