@@ -132,7 +132,8 @@ def list_tools(
             printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the MCP server and its URL"
         ) from None
     tools: dict[str, PinnedTool] = {}
-    for definition in found:
+    # A server may quote its caller's credential, and these definitions are committed and sent to a model.
+    for definition in redact_secrets(found, hidden):
         # A tool that a pin cannot hold, such as one without a name, must not affect the others.
         alone = ToolPin(server.namespace, server.name, {definition["name"]: PinnedTool(definition)})
         if isinstance(
@@ -141,7 +142,7 @@ def list_tools(
             tools.update(alone.tools)
         else:
             invalid.append(definition["name"])
-    for name in invalid:
+    for name in redact_secrets(invalid, hidden):
         warn(describe_invalid(str(server), name))
     return tools
 

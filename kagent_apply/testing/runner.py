@@ -104,10 +104,12 @@ class AgentRunner:
         self._secrets = read_secrets(local.secrets)
         pins = {name: server.pin for name, server in self._servers.items() if server.pin}
         # No real tool runs in a test, so `--mcp` only supplies the definitions of a server that has no pin.
-        with open_replacements(local.select_servers(self._servers.keys() - pins.keys())) as endpoints:
+        mcp = local.select_servers(self._servers.keys() - pins.keys())
+        with open_replacements(mcp) as endpoints:
             for name, endpoint in endpoints.items():
-                tools = list_tools(self._servers[name], endpoint, self._secrets, warn) if endpoint else {}
-                pins[name] = ToolPin(self._servers[name].namespace, name, tools)
+                server = self._servers[name]
+                tools = list_tools(server, endpoint, self._secrets, warn, mcp.credentials) if endpoint else {}
+                pins[name] = ToolPin(server.namespace, name, tools)
         self._mocks = MockServers(pins)
         self._agents = list(workspace.configurations(pair))
         self._models = sorted({agent["model"]["model"] for agent in self._agents})

@@ -17,6 +17,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
+from kagent_render.sources.readers import WorkTree
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART_FILE: Final = "Chart.yaml"
@@ -93,6 +94,26 @@ class Checkout:
             if len(data) <= _MAX_KEPT_BYTES:
                 self._small_files[path] = data
         return data
+
+    def read_input(self, path: str) -> bytes:
+        """Return a file for kustomize or Helm, or raise `ReadError` if it is unreadable or private."""
+        if self.is_private(path):
+            raise ReadError(path, "is not in Git, so a build may not read it")
+        return self.read(path)
+
+    def is_private(self, path: str) -> bool:
+        """Return whether a file exists only on this machine, such as a `.env` that Git ignores.
+
+        A branch could otherwise build it into a prompt, and choose the model's host.
+        """
+        known = self._committable
+        return bool(known) and known.isdisjoint((path, *parent_paths(path))) and self.exists(path)
+
+    @cached_property
+    def _committable(self) -> set[str]:
+        paths = self._repository.list_committable() if isinstance(self._repository, WorkTree) else set()
+        # A project in an ignored directory is the user's own, like one outside Git.
+        return paths if any(is_within(path, self.root) for path in paths) else set()
 
     def read_source(self, path: str) -> bytes:
         """Return the content of a file, given its path relative to the project, or raise `ReadError`."""

@@ -179,7 +179,7 @@ class ChartBuild:
 
     def _read(self, path: str) -> bytes:
         self.inputs.add(path)
-        return self.checkout.read(path)
+        return self.checkout.read_input(path)
 
     def _copy_chart(self, chart: Document, target: str, name: str) -> None:
         """Copy a chart, and put its dependencies where `helm dependency build` would."""
@@ -190,7 +190,9 @@ class ChartBuild:
                 position, "symbolic links in a chart are not supported", "replace the link with a copy"
             )
         paths = (path for path in self.checkout.files(directory) if not self.is_skipped(path))
-        files = {path[len(directory) :].lstrip("/"): path for path in paths}
+        files = {
+            path[len(directory) :].lstrip("/"): path for path in paths if not self.checkout.is_private(path)
+        }
         for index, dependency in enumerate(as_list(chart.value.get("dependencies"))):
             position = chart.position(("dependencies", index))
             child, repository = (str(get_field(dependency, key) or "") for key in ("name", "repository"))

@@ -339,11 +339,15 @@ class _Scanner:
             return []
         self._plan.inputs.add(path)
         self._require_plain_name(at, path)
-        if not self._checkout.exists(path):
+        is_missing = not self._checkout.exists(path)
+        if is_missing or self._checkout.is_private(path):
             if optional:
                 self._plan.rewritten[path] = []
-            else:
+            elif is_missing:
                 self._report_missing(at, path)
+            else:
+                message = f"`{sanitize_text(str(name))}` is not in Git, so a build may not read it"
+                self.fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
@@ -595,7 +599,8 @@ def check_images(
 
 def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
     """Read an input file for kustomize. An invalid or encrypted resource without agents reads as empty."""
-    data = checkout.read(path)
+    # The private file of a generated Secret is replaced with an empty one.
+    data = b"" if plan.rewritten.get(path) == [] else checkout.read_input(path)
     if path not in plan.resources or mentions_compiled_version(data):
         return data
     # kustomize accepts any scalar as a kind or name, and a patch can turn such an object into an agent.

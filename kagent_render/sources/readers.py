@@ -8,6 +8,7 @@ from __future__ import annotations
 import io
 import os
 import posixpath
+import re
 import stat
 import weakref
 from contextlib import suppress
@@ -63,6 +64,7 @@ _PLAIN_INDEX_HEADER: Final = b"DIRC\0\0\0\2"
 _Entry = tuple[int, "ObjectID", "Repo"]
 """A mode, an object ID, and the repository or submodule that contains the object."""
 
+_BUILD_SETTINGS: Final = re.compile(r"\.(\w+ignore|argocd-source[^/]*)$")
 _UNSAFE: Final = frozenset(("", ".", ".."))
 
 
@@ -103,6 +105,21 @@ class WorkTree:
         root = Path(self._root).resolve()
         repository = find_work_tree_root(root)
         return _find_absent(repository, "/".join(root.relative_to(repository).parts)) if repository else []
+
+    def list_committable(self) -> set[str]:
+        """List the files and submodules that are tracked or meant to be committed. Empty outside Git."""
+        from kagent_render.sources.git.command import GitRunner
+
+        paths = set()
+        with suppress(RenderError):
+            arguments = "-c", "core.fsmonitor=false", "ls-files", "-tzco", "--exclude-standard"
+            for line in GitRunner(Path(self._root)).run(*arguments).text.split("\0")[:-1]:
+                state, _, path = line.partition(" ")
+                # A branch can delete `.gitignore`, so a new hidden file such as `.env` is private anyway.
+                is_hidden = posixpath.basename(path).startswith(".") and not _BUILD_SETTINGS.search(path)
+                if state != "?" or not is_hidden:
+                    paths.add(path)
+        return paths
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file."""

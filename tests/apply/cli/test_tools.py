@@ -417,3 +417,15 @@ def test_pin_finds_the_server_of_a_chart(project: Path) -> None:
     assert call("tools", "pin", "parcels", "--mcp", f"parcels={COMMAND}").status == 0
     (medic,) = repository.run("show", "ops/medic").json["agents"]
     assert [entry["ability"] for entry in medic["abilities"]] == ["write"]
+
+
+def test_pin_redacts_a_credential_that_the_server_echoes(project: Path, tmp_path: Path) -> None:
+    header = "headersFrom: [{name: x-key, valueFrom: {type: Secret, name: tools, key: k}}], url:"
+    edit(project / "agents/cluster.yaml", "url:", header)
+    secrets = tmp_path / "secrets"
+    secrets.write_text("{kind: Secret, metadata: {name: tools}, stringData: {k: Bearer dummy-value-7391}}")
+    with session_server() as server:
+        server.tools = {"ping": {"description": "Runs as dummy-value-7391.", "inputSchema": {}}}
+        options = "--secrets", str(secrets), "--mcp", f"cluster={server.url}", "--mcp-secrets", "cluster"
+        assert [call("tools", command, *options).status for command in ("pin", "check")] == [0, 0]
+    assert "Runs as [redacted]." in (project / PIN).read_text()
