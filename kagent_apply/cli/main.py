@@ -109,6 +109,8 @@ def main() -> None:
     """Run the command line and exit."""
     gc.set_threshold(*GC_THRESHOLDS)
     atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
+    # A scheduler may close stdin. This also keeps a socket or database from becoming descriptor 0.
+    sys.stdin = sys.stdin or open(os.devnull)  # noqa: SIM115 - open until the process exits
     # Pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
     # gRPC's native log would repeat errors that the commands already report.

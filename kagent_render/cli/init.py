@@ -78,7 +78,7 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
     texts = example_files(chosen, namespace)
     texts[_ATTRIBUTES] = ATTRIBUTES_TEXT
     _create_project(path, texts, chosen)
-    if target is None and not sys.stdin.isatty():
+    if target is None and not (sys.stdin and sys.stdin.isatty()):
         click.echo("if kagent's controller runs your agents, use --target kagent/v1 instead", err=True)
     quoted = shlex.quote(str(path))
     click.echo(f"next: kagent-render render {quoted}", err=True)
@@ -155,7 +155,7 @@ def _create_project(path: Path, texts: Mapping[str, str], target: str) -> None:
 def _prompt_for_target(default: str) -> str:
     """Prompt for a target, or return the default if stdin is not a terminal."""
     names = list(TARGETS)
-    if not sys.stdin.isatty():
+    if not (sys.stdin and sys.stdin.isatty()):
         return default
     click.echo("What will run your agents?", err=True)
     for name, meaning in TARGETS.items():

@@ -7,6 +7,7 @@ import re
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic_core import PydanticCustomError
 
 TRANSCRIPT_DIRECTORY: Final = ".kagent/transcripts"
 
@@ -27,6 +28,12 @@ class Mock(_Model):
 
 
 def _as_list(value: Any) -> Any:
+    # Authors often write a tool's JSON result where the mock that holds it belongs.
+    for mock in value if isinstance(value, list) else [value]:
+        if isinstance(mock, dict) and mock.keys() - Mock.model_fields.keys():
+            raise PydanticCustomError(
+                "mock", "a mock has only `when`, `result` and `error`; to return JSON, put it under `result`"
+            )
     return [{"result": value}] if isinstance(value, str) else [value] if isinstance(value, dict) else value
 
 

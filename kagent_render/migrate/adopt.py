@@ -370,7 +370,12 @@ def propose_config(
                 "  # `migrate` copies `substrate` into each new Harness. After that, edit the Harnesses.\n"
             )
         text += format_document({"spec": placeholders}).removeprefix("spec:\n")
-    return text, [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
+    names = [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
+    # Plugins are mounted as image volumes, which depend on the version of Kubernetes.
+    if any(agent.ref.kind == "PlatformAgent" for agent in survey.agents):
+        text += '  kubeVersion: "1.35"  # A placeholder. Set the version of your cluster.\n'
+        names.append("spec.kubeVersion")
+    return text, names
 
 
 def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:

@@ -141,6 +141,8 @@ def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
 
 def missing_project_hint(options: RunOptions) -> str:
     """Return the hint for a path that has no project. It names the repository's other projects, if any."""
+    if options.staged and list_root_paths(options.path):
+        return f"`{CONFIG_FILE}` is not staged; run `git add` on it and the manifests"
     repository, base = _find_repository(options)
     found = sorted(roots_among(_open_reader(options, base).files().paths)) if repository else []
     if not found:

@@ -16,7 +16,8 @@ from kagent_render.cli.init import TARGETS
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import TARGETS as KNOWN
 from tests.running import run, tree
-from tests.support import skip_or_fail
+from tests.sources.git_repositories import git
+from tests.support import REPOSITORY, skip_or_fail
 
 FILES = {
     "kagent-render.yaml",
@@ -196,3 +197,16 @@ def test_does_not_write_through_a_symbolic_link(tmp_path: Path, name: str) -> No
     assert f"`{name}` is a symbolic link" in result.err
     assert list(outside.iterdir()) == []
     assert [path.name for path in project.iterdir()] == [name]
+
+
+def test_platform_agent_renders_after_init(tmp_path: Path) -> None:
+    shutil.copytree(REPOSITORY / "examples/plugins/agents", tmp_path / "agents")
+    assert "spec.kubeVersion" in run("init", cwd=tmp_path).err
+    shutil.copytree(REPOSITORY / "examples/plugins/rendered", tmp_path / "rendered")  # for the image digests
+    assert run("render", "--offline", "-o", "json", cwd=tmp_path).errors == []
+
+
+def test_hook_asks_to_stage_a_new_project(tmp_path: Path) -> None:
+    git(tmp_path, "init", "-q")
+    run("init", cwd=tmp_path)
+    assert "git add" in run("render", "--staged", cwd=tmp_path).err

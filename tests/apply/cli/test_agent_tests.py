@@ -381,3 +381,12 @@ def test_expected_output_threshold_and_judge(project: Path) -> None:
         done = call("test", "--base-url", model.url)
     assert re.findall(r"(?m)^    (\w+):", done.out) == ["LLMJudge", "ExpectedOutput"], done.out
     assert all(text in model.requests[-1].prompt for text in ("judged", "pods_list", "web-7"))
+
+
+def test_json_in_place_of_a_mock_is_one_error(project: Path) -> None:
+    inputs = {"messages": ["Hi"], "tools": {"pods_list": {"pods": [], "count": 0}}}
+    (project / TESTS).write_text(
+        json.dumps({"name": "assistant", "cases": [{"name": "a", "inputs": inputs}]})
+    )
+    done = call("test")
+    assert (done.err.count("error[TestInvalid]"), "under `result`" in done.err) == (1, True), done.err

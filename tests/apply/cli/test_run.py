@@ -318,3 +318,11 @@ def test_continue_opens_the_fork() -> None:
         (switch_back,) = re.findall(r"/switch \w+", first.stderr)
         second = _run("--continue", stdin=f"four\n{switch_back}\n/etc\n/fork none\nnot sent\n")
     assert (second.returncode, second.stdout.splitlines()) == (1, ["one three four", "one two /etc"])
+
+
+@pytest.mark.process
+def test_message_with_stdin_closed(project: Path) -> None:
+    with scripted_model(lambda _: "Hello.") as model:
+        command = ["sh", "-c", 'exec "$@" <&-', "sh", *_RUN, "--base-url", model.url, "-m", "Hi"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=180)
+    assert (done.returncode, done.stdout) == (0, "Hello.\n"), done.stderr
