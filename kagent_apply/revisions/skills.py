@@ -17,6 +17,7 @@ from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, PairLister, TreeCache
 from kagent_apply.revisions.tenants import Downloads, check_sources
 from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
     CONFIG_FILE,
@@ -31,9 +32,10 @@ from kagent_render.common.fs import (
 )
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
-from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.paths import BRANCH_SKILLS, LOCK
 from kagent_render.sources.git.errors import ObjectError, RefError
-from kagent_render.sources.git.objects import Repository, TreeEntry
+from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, Repository, TreeEntry
 
 _DEFAULT_PROJECT: Final = MemoryFiles(
     {CONFIG_FILE: b"{apiVersion: render.kagent.dev/v1alpha1, kind: RenderConfig, spec: {target: kagent/v1}}"}
@@ -113,6 +115,8 @@ class SkillLoader:
         self, verified: VerifiedRevision, digests: frozenset[str], tree: str | None, top_tree: str | None
     ) -> dict[str, bytes]:
         lock = _parse_lock(verified)
+        if tree and self._trees.config_path(tree) != CONFIG_FILE:  # An output branch has only copies.
+            top_tree = self._trees.directory(tree, BRANCH_SKILLS)
         # Without this, the search for a fallback revision would repeat a failed download for every commit.
         sources = str([artifact.source for artifact in lock.artifacts])
         settings = [self._trees.entry(tree, name) for name in (".kagent", CONFIG_FILE) if tree]
@@ -152,8 +156,8 @@ class RepositorySkills:
         self._trees = TreeCache(repository)
         self._lister = PairLister(self._trees, root)
         self._loader = SkillLoader(self._trees, options)
-        self._projects: dict[AgentName, str | None] | None = None
-        self._top_tree: str | None = None
+        self._projects: dict[AgentName, str] | None = None
+        self._tip: Commit | None = None
 
     def attach(self, verified: VerifiedRevision) -> VerifiedRevision:
         """Return a copy of the revision that includes its skills. Raises RenderError."""
@@ -162,11 +166,21 @@ class RepositorySkills:
         if self._projects is None:
             self._projects = {}
             with suppress(RefError, ObjectError):  # The skills can still come from their own sources.
-                listing = self._lister.list_pairs(self._repository.tip())
-                self._top_tree = listing.tree
-                for agent, (location, *_) in listing.locations.items():
-                    self._projects[agent] = self._trees.directory(listing.tree, location.root)
-        return self._loader.attach(verified, self._projects.get(verified.revision.agent), self._top_tree)
+                self._tip = self._repository.tip()
+                for agent, locations in self._lister.list_pairs(self._tip).locations.items():
+                    self._projects[agent] = locations[0].root
+        commit, root = self._tip, self._projects.get(verified.revision.agent)
+        if commit is None or root is None:
+            return self._loader.attach(verified, None)
+        # After a rollback or a pause, only an earlier commit has the applied version of an in-tree skill.
+        for _ in range(MAX_HISTORY_DEPTH):
+            try:
+                return self._loader.attach(verified, self._trees.directory(commit.tree, root), commit.tree)
+            except ArtifactError as error:
+                if error.reason is not Reason.LOCK_STALE or not commit.parent:
+                    raise
+            commit = self._repository.ancestor(commit.parent)
+        raise RenderError(f"none of the last {MAX_HISTORY_DEPTH} commits has the skills that the lock pins")
 
     def forget(self) -> None:
         """Make the next `attach` read the Git ref again."""

@@ -17,17 +17,19 @@ from ruamel.yaml.error import YAMLError
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
+from kagent_render.cli.render import print_results, render_roots
 from kagent_render.cli.upgrade import print_upgrade
 from kagent_render.common.console import Command, path_option
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
+from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.stand_ins import list_templates
-from kagent_render.manifests.hub import AgentBinding, AgentTemplate
+from kagent_render.manifests.hub import SAME_COMMIT, AgentBinding, AgentTemplate
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
 from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.pipeline.options import Options
-from kagent_render.pipeline.results import ProjectReport
+from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project
 from kagent_render.sources.edits import FileEdit, write_edits
@@ -40,24 +42,44 @@ from kagent_render.upgrade.run import upgrade_projects
 @click.argument("template", default="")
 @shared_options(path_option)
 def command(options: CliOptions, directory: Path, template: str) -> None:
-    """Give an agent the skill in a committed DIRECTORY of this repository, then pin and render it.
+    """Give an agent the skill in a DIRECTORY of this repository, then pin and render it.
 
     TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
     """
     report = Project.open(options.path).check(Options(offline=True))
-    entry = _describe_skill(directory, report.root.repository)
-    edit = _append_skill(report.root.directory, _choose_template(report, template), entry)
-    with ExitStack() as rollback, show_progress(options) as progress:
+    chosen = _choose_template(report, template)
+    needs_commit = _clones_skills(report, chosen)
+    entry = _describe_skill(directory, report.root.repository, needs_commit=needs_commit)
+    edit = _append_skill(report.root.directory, chosen, entry)
+    with ExitStack() as rollback:
         write_edits([edit])
         rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
-        result = upgrade_projects(options, [entry["name"]], progress, dry_run=False)
-        if result.written:
+        if needs_commit:
+            with show_progress(options) as progress:
+                result = upgrade_projects(options, [entry["name"]], progress, dry_run=False)
+            if result.written:
+                rollback.pop_all()
+            sys.exit(print_upgrade(result, options))
+        reports, stopped = render_roots(options, keep_going=False)
+        if not stopped:
             rollback.pop_all()
-    sys.exit(print_upgrade(result, options))
+    print_results(reports, options, stopped=stopped, exit_code=False)
+    sys.exit(exit_code_for(diagnostic for rendered in reports for diagnostic in rendered.diagnostics))
 
 
-def _describe_skill(directory: Path, repository: Path | None) -> dict[str, Any]:
-    """Return the item of `spec.skills` for a directory, with a branch in place of the commit."""
+def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
+    """Return whether a template runs on a runtime that clones its skills, and so needs them committed."""
+    for agent in report.agents:
+        compiled = agent.outcome.compiled
+        for boundary, _ in compiled.boundaries if isinstance(compiled, CompiledPair) else ():
+            templates = [member.template.ref for member in boundary.bundle.agent.members()]
+            if template.ref in templates and not boundary.bundle.on_kagent_runtime:
+                return True
+    return bool(report.root.config and report.root.config.locks_only)
+
+
+def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: bool) -> dict[str, Any]:
+    """Return the item of `spec.skills` for a directory. With `needs_commit`, it names the branch to pin."""
     name = directory.resolve().name
     with suppress(RenderError):  # `read_skill_directory` explains what is wrong.
         name = str(parse_front_matter(WorkTree(directory).read(SKILL_FILE)).get("name", name))
@@ -68,10 +90,11 @@ def _describe_skill(directory: Path, repository: Path | None) -> dict[str, Any]:
     if not (url := own.url()):
         hint = "run `git remote add origin https://HOST/PATH`; you need not push yet"
         raise RenderError("a skill's source needs a URL, but the repository has no remote with one", hint)
-    if own.has_uncommitted(path):
+    if needs_commit and own.has_uncommitted(path):
         hint = f"run `git add {shlex.quote(str(directory))} && git commit`, then this command again"
         raise RenderError(f"a skill is pinned to a commit, but `{directory}` has uncommitted files", hint)
-    return {"name": name, "source": {"git": {"url": url, "commit": own.default_branch()}, "path": path}}
+    commit = own.default_branch() if needs_commit else SAME_COMMIT
+    return {"name": name, "source": {"git": {"url": url, "commit": commit}, "path": path}}
 
 
 def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
@@ -96,8 +119,9 @@ def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
 
 def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any]) -> FileEdit:
     name, ref = entry["name"], template.document.ref
+    step = "render" if entry["source"]["git"]["commit"] == SAME_COMMIT else f"upgrade {name}"
     if any(skill.name == name for skill in template.skills):
-        hint = f"to pin an edit, run `kagent-render upgrade {name}`"
+        hint = f"to pin an edit, run `kagent-render {step}`"
         raise RenderError(f"`{template.name}` already has a skill named `{name}`", hint)
 
     def append(value: Any) -> Replacement | None:
@@ -118,7 +142,5 @@ def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any])
         after = rewrite_documents(before.decode(), append).encode()
         if after != before and path.suffix != ".json":
             return FileEdit(path, before, after)
-    hint = (
-        f"add this by hand, and run `kagent-render upgrade {name}`:\n{format_document({'skills': [entry]})}"
-    )
+    hint = f"add this by hand, and run `kagent-render {step}`:\n{format_document({'skills': [entry]})}"
     raise RenderError(f"cannot edit `{template.name}` in `{template.document.path}`", hint)

@@ -64,7 +64,7 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     if options.locked:
         sys.exit(run_check(options))
     reports, stopped = render_roots(options, keep_going=keep_going, allow_empty=allow_empty)
-    _print_results(reports, options, stopped=stopped, exit_code=exit_code)
+    print_results(reports, options, stopped=stopped, exit_code=exit_code)
     sys.exit(_exit_code(reports, exit_code=exit_code))
 
 
@@ -89,9 +89,11 @@ def render_roots(
     return reports, stopped
 
 
-def _print_results(
+def print_results(
     reports: list[ProjectReport], options: CliOptions, *, stopped: bool, exit_code: bool
 ) -> None:
+    """Print what `render_roots` did. With `exit_code`, unstaged output counts as a failure."""
+
     def show(report: ProjectReport) -> None:
         if not _is_untouched(report, stopped=stopped):
             if report.agents and (options.verbose or not options.staged):  # The hook lists only files.

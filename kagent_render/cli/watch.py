@@ -119,6 +119,7 @@ class _WatchSession:
         self._outputs: list[Path] = []
         self._build_inputs: set[Path] = set()
         self._build_directories: set[Path] = set()
+        self._skills: set[Path] = set()
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
     def directories(self) -> dict[Path, int | None]:
@@ -128,7 +129,7 @@ class _WatchSession:
         that the directory was replaced and needs a new watch.
         """
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
-        wanted = {*(above or [self._options.path]), *self._build_directories}
+        wanted = {*(above or [self._options.path]), *self._build_directories, *self._skills}
         return {directory: _inode(directory) for directory in wanted if wanted.isdisjoint(directory.parents)}
 
     def is_relevant(self, path: str) -> bool:
@@ -139,6 +140,7 @@ class _WatchSession:
         return (
             changed.suffix in (*MANIFEST_SUFFIXES, ".tpl")
             or changed in self._build_inputs
+            or not self._skills.isdisjoint(changed.parents)
             or ".kagent" in changed.parts
             # Moving a directory produces one event for the directory and none for its files.
             or not (changed.suffix or changed.is_file())
@@ -222,6 +224,11 @@ class _WatchSession:
             for path in entry.inputs
         }
         self._build_directories = {path.parent for path in self._build_inputs}
+        for report in reports:
+            for source in report.compilation.preparation.packages if report.compilation else ():
+                if source.is_in_tree:
+                    directory = report.root.directory / report.root.checkout.to_project(source.path)
+                    self._skills.add(Path(os.path.normpath(directory)))
 
     def _print_status(self, text: str, changed: frozenset[str], *, failed: bool) -> None:
         style = Style(self._options.color)

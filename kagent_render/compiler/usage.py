@@ -82,7 +82,7 @@ class ArtifactUses:
 def find_artifact_uses(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> ArtifactUses:
-    """Find the artifact references of all agents, including agents that would fail to compile."""
+    """Find the artifacts to vendor for all agents, including agents that would fail to compile."""
     decoded, diagnostics = decode_documents(documents, decode_one)
     digested, digest_errors = digest_specs(decoded)
     inventory = digested.inventory
@@ -93,6 +93,7 @@ def find_artifact_uses(
         ArtifactUse(source, template, field)
         for template in collect_templates(graphs).values()
         for field, source in artifact_fields(template)
+        if not source.is_in_tree
     )
     return ArtifactUses(
         tuple(uses),

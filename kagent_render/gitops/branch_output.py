@@ -1,6 +1,6 @@
 """Work out how the output branch must change to hold the rendered output of a source commit.
 
-For each project, the branch has the output directory, the vendored skills and a copy of the configuration.
+For each project, the branch has the output directory, and copies of the skills and the configuration.
 The copies record where each project's output is, so that `commit` can still find that output after the
 project is moved or deleted.
 """
@@ -27,7 +27,8 @@ from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.output.layout import classify_path, lock_path, parent_directories
 from kagent_render.compiler.output.plan import OutputPlan
 from kagent_render.manifests.config import config_path, output_path
-from kagent_render.manifests.paths import BRANCH_CONFIG
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.paths import BRANCH_CONFIG, BRANCH_SKILLS
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.check import compile_root, plan_and_compare
@@ -119,7 +120,7 @@ def plan_branch_update(
             for path in compilation.drift.comparison.stale
         }
     inputs = {
-        compilation.root.repo_path: compilation.root.files
+        compilation.root.repo_path: compilation
         for compilation in compilations.values()
         if compilation.plan.files
     }
@@ -212,25 +213,32 @@ def _describe_changes(report: ProjectReport) -> Iterator[str]:
 
 
 def _copy_server_inputs(
-    branch: Reader, project: str, source: Reader | None
+    branch: Reader, project: str, source: Compilation | None
 ) -> Iterator[tuple[str, bytes | None]]:
-    """Yield (path, content) to copy a project's configuration and vendored skills to the branch.
+    """Yield (path, content) to copy a project's configuration, vendored and in-tree skills to the branch.
 
     kagent-apply needs these files to run agents from the output branch. A content of None deletes an
     obsolete copy.
     """
-    wanted = _read_server_inputs(source, CONFIG_FILE) if source else {}
-    present = _read_server_inputs(Subdirectory(branch, project), BRANCH_CONFIG)
+    wanted = _read_server_inputs(source.root.files, CONFIG_FILE, [STORE_DIRECTORY]) if source else {}
+    for artifact, package in source.preparation.packages.items() if source else ():
+        if artifact.is_in_tree and isinstance(package, Package):
+            for path, file in package.files.items():
+                content = ExecutableContent(file.data) if file.executable else file.data
+                wanted[f"{BRANCH_SKILLS}/{artifact.path}/{path}"] = content
+    present = _read_server_inputs(
+        Subdirectory(branch, project), BRANCH_CONFIG, [STORE_DIRECTORY, BRANCH_SKILLS]
+    )
     for path in wanted.keys() | present.keys():
         new, old = wanted.get(path), present.get(path)
         if new != old or type(new) is not type(old):
             yield output_path(project, path), new
 
 
-def _read_server_inputs(files: Reader, config: str) -> dict[str, bytes]:
+def _read_server_inputs(files: Reader, config: str, directories: Sequence[str]) -> dict[str, bytes]:
     try:
         contents = {BRANCH_CONFIG: files.read(config)} if files.exists(config) else {}
-        for path in files.files(STORE_DIRECTORY, hidden=True).paths:
+        for path in chain.from_iterable(files.files(name, hidden=True).paths for name in directories):
             data = files.read(path, SizeLimits().content)
             contents[path] = ExecutableContent(data) if files.mode(path) == 0o755 else data
     except ReadError as error:

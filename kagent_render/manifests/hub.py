@@ -213,13 +213,24 @@ class S3Source:
 
 Origin = OciSource | GitSource | S3Source
 
+SAME_COMMIT: Final = "0" * 40
+"""Stands for the commit that contains the manifest, which cannot name its own hash.
+
+Git uses this ID for uncommitted content, and kagent's CRD accepts it.
+"""
+
 
 @value_class
 class ArtifactSource:
-    """A directory within an immutable artifact. An empty `path` means the artifact's root."""
+    """A directory within an artifact. An empty `path` means the artifact's root."""
 
     origin: Origin
     path: str = ""
+
+    @property
+    def is_in_tree(self) -> bool:
+        """Whether this is a directory in the same commit as the manifest. Only the lock's digest pins it."""
+        return isinstance(self.origin, GitSource) and self.origin.commit == SAME_COMMIT
 
 
 @value_class

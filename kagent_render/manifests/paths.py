@@ -48,3 +48,7 @@ TEST_DIRECTORY: Final = ".kagent/tests"
 def object_name(pair: PairRef) -> str:
     """Return the name of the PreparedRevision, the Kubernetes object that holds an agent's lock."""
     return f"{pair.template}-{pair.harness}"
+
+
+BRANCH_SKILLS: Final = ".kagent/skills"
+"""Where a project on an output branch has copies of its in-tree skills, under their repository paths."""

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
-from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.syntax import has_userinfo
 
 SourceIdentity = dict[str, Any]
@@ -87,6 +87,8 @@ def format_origin(origin: Origin) -> str:
     """
     if isinstance(origin, OciSource):
         return f"`{sanitize_text(origin.reference.rpartition('://')[2])}`"
+    if isinstance(origin, GitSource) and origin.commit == SAME_COMMIT:
+        return f"this repository (as `{redact_url(origin.url)}`)"
     if isinstance(origin, GitSource):
         return f"`{redact_url(origin.url)}` at `{sanitize_text(origin.commit)}`"
     where = f" at `{redact_url(origin.endpoint)}`" if origin.endpoint else ""

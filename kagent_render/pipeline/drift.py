@@ -317,6 +317,8 @@ def _check_artifact_digests(old: Lock, new: Lock, compiled: CompiledPair) -> Ite
             for field, source in artifact_fields(node.template)
             if source_identity(source) == artifact.source
         )
+        if source.is_in_tree:  # Its files are meant to be edited, which only makes the lock stale.
+            continue
         pins = compiled.resolved[template.key].artifacts
         origins = {pin.tree_digest: pin.location for identity, pin in pins if identity == artifact.source}
         origin = origins.get(artifact.tree_digest, "")

@@ -58,7 +58,7 @@ def fetch_packages(
     outcomes = fetch_artifacts(root, config, options, sources, progress)
     own, unavailable = OwnRepository(root.repository), {}
     for source, outcome in outcomes.items():
-        if isinstance(outcome, Package):
+        if isinstance(outcome, Package) or source.is_in_tree:
             continue
         # After a squash merge and another edit, the pinned version of the project's own skill may be gone.
         is_gone = outcome.reason in _UNREACHABLE and own.has_remote(source.origin)
@@ -82,7 +82,7 @@ def fetch_artifacts(
 
     The vendored store is tried first, then the project's repository, the cache and the network. If
     `options.downloads_everything` is set, each artifact is downloaded and any vendored copy is compared
-    with the download.
+    with the download. An in-tree source is always read from the repository's files.
     """
     if not sources:
         return {}
@@ -108,7 +108,9 @@ def fetch_artifacts(
             return None
         return context.read_local(source) or working_copy.read_locked(source, list_locked(source))
 
-    outcomes = resolve_sources(sources, dataclasses.replace(context, read_local=read_local))
+    pinned = [source for source in sources if not source.is_in_tree]
+    outcomes = resolve_sources(pinned, dataclasses.replace(context, read_local=read_local))
+    outcomes |= {source: working_copy.read_in_tree(source) for source in sources if source.is_in_tree}
     return verify_against_store(store, outcomes) if options.downloads_everything else outcomes
 
 

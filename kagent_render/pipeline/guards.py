@@ -235,6 +235,7 @@ def check_store_index(
         return
     templates = collect_templates(outcome.graph for outcome in preparation.pairs).values()
     used = {source_key(source): source for template in templates for _, source in artifact_fields(template)}
+    used = {key: source for key, source in used.items() if not source.is_in_tree}
     if used.keys() != vendored:
         missing = [format_source(source) for key, source in used.items() if key not in vendored]
         problem = f"lacks {missing[0]}" if missing else "contains artifacts that no AgentTemplate uses"

@@ -68,6 +68,11 @@ def load_skills(
         selections = [to_selection(other) for other in lock.artifacts if other.source == artifact.source]
         if source not in known and (local := WorkingCopy(root).read_locked(source, selections)):
             known[source] = local
+        if source not in known and source.is_in_tree:
+            message = f"{format_source(source)} does not have the files that the lock pins"
+            raise ArtifactError(
+                Reason.LOCK_STALE, message, hint="run `kagent-render render`, commit and push"
+            )
     missing = [source for source in sources if source not in known]
     offline = RunOptions(directory, offline=True)
     packages: Packages = {**known, **fetch_artifacts(root, config, offline, missing, no_progress)}

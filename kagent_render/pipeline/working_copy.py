@@ -1,4 +1,7 @@
-"""Work with skills in the project's own repository, whose files may differ from their pinned commit."""
+"""Work with skills in the project's own repository.
+
+An in-tree skill is whatever its directory holds. Any other names a commit, from which its files may differ.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +15,10 @@ from kagent_render.artifacts.archive.tree import FileTree, parse_entry_path
 from kagent_render.artifacts.own_repository import REF_COMMENT, OwnRepository
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import Reader, ReadError
+from kagent_render.common.fs import Reader, ReadError, Subdirectory
 from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.lock.model import Lock, LockedSkill
 from kagent_render.compiler.prepare import Preparation
@@ -24,7 +28,7 @@ from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
 from kagent_render.manifests.inventory import Inventory
-from kagent_render.manifests.packages.errors import ArchiveError
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
 from kagent_render.manifests.packages.package import (
     LockedContent,
     Package,
@@ -36,6 +40,7 @@ from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.roots import Root
+from kagent_render.sources.checkout import is_within
 from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.readers import WorkTree
 
@@ -87,9 +92,26 @@ class WorkingCopy:
     """
 
     def __init__(self, root: Root) -> None:
-        self._files, self._own = root.repository_files, OwnRepository(root.repository)
+        self._root, self._own = root, OwnRepository(root.repository)
+        self._files = Subdirectory(root.repository_files, root.top) if root.top else root.repository_files
         self.problems: dict[str, str] = {}
         self._read = cache(self._read_directory)
+
+    def read_in_tree(self, source: ArtifactSource) -> Package | ArtifactError:
+        """Return the files of an in-tree skill or plugin, or the reason why they cannot be used."""
+        checkout = self._root.checkout
+        # Such a skill would contain the lock that has its digest.
+        if is_within(checkout.root, source.path):
+            problem = "it contains the project"
+        elif (package := self._read(source.path)) and package.files:
+            return replace(package, location=str(self._root.directory / checkout.to_project(source.path)))
+        else:
+            problem = self.problems.get(source.path, f"Git has no `{SKILL_FILE}` or `{MANIFEST_FILE}` there")
+        return ArtifactError(
+            Reason.ARTIFACT_NOT_FOUND,
+            f"cannot use the directory `{sanitize_text(source.path or '.')}`: {problem}",
+            hint="set `path` to the skill's own directory, from the top of the repository, and `git add` it",
+        )
 
     def read_skill(self, source: ArtifactSource, inner: str) -> Package | None:
         """Return the current files of a skill, or None if it is not a skill of this repository.
@@ -98,7 +120,8 @@ class WorkingCopy:
         """
         if not self._files.exists(_join(source.path, inner, SKILL_FILE)):
             return None
-        package = self._read(_join(source.path)) if self._own.is_source_of(source.origin) else None
+        is_own = source.is_in_tree or self._own.is_source_of(source.origin)
+        package = self._read(_join(source.path)) if is_own else None
         return package.directory(inner) if package and inner else package
 
     def read_locked(self, source: ArtifactSource, locked: Iterable[PinnedSelection]) -> Package | None:
@@ -209,7 +232,7 @@ def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagn
     for template in collect_templates(pair.graph for pair in preparation.pairs).values():
         fields = {source: field for field, source in artifact_fields(template)}
         for name, source, inner in _list_skills(template):
-            current = working_copy.read_skill(source, inner)
+            current = None if source.is_in_tree else working_copy.read_skill(source, inner)
             if current is None and _join(source.path) not in working_copy.problems:
                 continue
             pinned, digests = preparation.packages.get(source), set()
@@ -269,7 +292,7 @@ def check_followed_branches(root: Root, preparation: Preparation) -> Iterator[Di
 def _list_git_pins(preparation: Preparation) -> Iterator[tuple[Document, FieldPath, GitSource]]:
     for template in collect_templates(pair.graph for pair in preparation.pairs).values():
         for field, source in artifact_fields(template):
-            if isinstance(source.origin, GitSource):
+            if isinstance(source.origin, GitSource) and not source.is_in_tree:
                 yield template.document, (*field, "git", "commit"), source.origin
     for agent in preparation.v0_agents:
         for field, _, skill in v0.list_skills(agent.document) if agent.compiled else ():

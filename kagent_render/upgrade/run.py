@@ -22,7 +22,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
+from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package
@@ -197,7 +197,7 @@ class _UpdateFinder:
             return
         self._known_names.update(*(pin.names for pin in pins))
         pins = [pin for pin in pins if not self._names or self._names & pin.names]
-        yield from self._compare(root, config, pins)
+        yield from self._compare(root, config, [pin for pin in pins if pin.value != SAME_COMMIT])
 
     def _compare(
         self, root: Root, config: RenderConfig, pins: Sequence[Pin]

@@ -1,4 +1,4 @@
-"""Test skills that are pinned to the project's own repository, which no server has."""
+"""Test skills that are pinned to a commit of the project's own repository, which no server has."""
 
 from __future__ import annotations
 
@@ -33,9 +33,13 @@ def project(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
     run("init", "--target", getattr(request, "param", "ateapi/v1"), cwd=tmp_path)
     (tmp_path / _SKILL).parent.mkdir(parents=True)
     (tmp_path / _SKILL).write_text("---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n")
-    assert "git add skills/triage" in run("add-skill", "skills/triage", cwd=tmp_path).err
+    if hasattr(request, "param"):
+        assert "git add skills/triage" in run("add-skill", "skills/triage", cwd=tmp_path).err
     _commit(tmp_path)
     added = run("add-skill", "skills/triage", cwd=tmp_path)
+    if not hasattr(request, "param"):
+        edit(tmp_path / "agents/assistant.yaml", f'"{"0" * 40}"', "main")
+        added = run("upgrade", "triage", cwd=tmp_path)
     assert added.status == 0, added.err
     assert "1 pin added" in added.out + added.err
     _commit(tmp_path)

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
+from tests.cli.test_in_tree_skills import SKILL, create_project
 from tests.running import tree
 from tests.sources.git_repositories import ENVIRONMENT, git
 from tests.support import REPOSITORY, find_program, skip_or_fail
@@ -282,3 +283,19 @@ def test_both_hooks_work_before_first_commit(hooks: Hooks, team: Path) -> None:
     result = hooks.call(team, find_program("pre-commit"), "run", "--all-files")
     assert result.returncode == 0, result.stdout
     assert result.stdout.count("Passed") == 2
+
+
+def test_skill_edit_in_a_shallow_clone_takes_one_commit(hooks: Hooks, tmp_path: Path) -> None:
+    (origin := tmp_path / "origin").mkdir()
+    create_project(origin)
+    git(origin, "add", "-A")
+    git(origin, "commit", "-qm", "Add an agent")
+    git(origin, "commit", "-qm", "Later", "--allow-empty")
+    git(tmp_path, "clone", "-q", "--depth=1", origin.as_uri(), "clone")
+    clone = tmp_path / "clone"
+    hooks.install(clone, "kagent-render\n  - id: kagent-render-check\n  - id: kagent-render-risk")
+    edit(clone / SKILL, "First", "Second")
+    assert not hooks.commit(clone, "--all")[0]  # The hook renders, and asks to stage the output.
+    git(clone, "add", "-A")
+    passed, output = hooks.commit(clone)
+    assert (passed, output.count("Passed"), is_current(hooks, clone)) == (True, 3, True), output

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import actor_templates, add_warning, edit, write_team
+from tests.cli.test_in_tree_skills import SKILL, create_project
 from tests.running import run, tree
 from tests.sources.git_repositories import git
 from tests.support import REPOSITORY, find_program
@@ -282,3 +283,10 @@ def test_follows_build_inputs_outside_the_project(tmp_path: Path, start: Start) 
     save_atomically(example / "base/prompt.md", "A new prompt.")
     watch.wait_for("← ../base/prompt.md")
     assert b"A new prompt." in b"".join(tree(example / "staging/rendered").values())
+
+
+def test_renders_an_edited_skill(tmp_path: Path, start: Start) -> None:
+    create_project(tmp_path)
+    watch = start(tmp_path / "team")
+    watch.edit(tmp_path / SKILL, "First", "Second")
+    watch.wait_for("1 agent prepared, wrote")

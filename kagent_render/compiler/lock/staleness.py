@@ -19,6 +19,7 @@ from kagent_render.compiler.lock.model import (
 )
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.objects import SECRET_KINDS
+from kagent_render.manifests.source_identity import parse_safe_identity
 
 
 @value_class
@@ -70,6 +71,9 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
     yield from _pin_causes(old, new)
+    for change in changed_artifacts(old, new):
+        if (source := parse_safe_identity(dict(change.artifact.source))) and source.is_in_tree:
+            yield StaleCause(f"the files in `{source.path}` were edited")
     isolations = {binding.path: binding.isolation for binding in old.bindings}
     for binding in new.bindings if new.agent else ():  # An annotation sets this, so no digest covers it.
         if isolations.get(binding.path, binding.isolation) != binding.isolation:

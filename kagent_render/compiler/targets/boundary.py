@@ -90,6 +90,7 @@ def compile_boundary(
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED, generated),
         *check_collisions(exclusive, frozenset(variable.name for variable in harness_env)),
         *_check_skills(bundle),
+        *_check_downloaded_skills(bundle),
         *_check_output_schemas(bundle),
         *_check_approvals(bundle),
         *(_check_v1alpha1_command(bundle) if policy.target == ate_v1alpha1.TARGET else ()),
@@ -173,6 +174,18 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
                 f"{owner.title} shares this agent's sandbox, but has {which} `{skill.name}`{source}",
                 hint=f"use the same source in both AgentTemplates, or {skill.provenance.isolation_hint}",
             )
+
+
+def _check_downloaded_skills(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report in-tree skills on a runtime that clones its skills instead of receiving them."""
+    for member in bundle.agent.members():
+        for skill in bundle.fetched_skills(member):
+            if skill.source.is_in_tree:
+                yield skill.provenance.diagnostic(
+                    Reason.SOURCE_NOT_IMMUTABLE,
+                    f"this runtime clones the skill `{skill.name}` itself, so it needs a real commit",
+                    hint="replace the zeros in `commit` with a branch, and run `kagent-render upgrade`",
+                )
 
 
 def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:

@@ -139,7 +139,9 @@ def test_tutorial_builds_the_example(empty: Path, tmp_path: Path, monkeypatch: p
         assert expected in output
     for path in (*empty.glob("agents/*"), *empty.glob("skills/*/*"), empty / PIN):
         example = REPOSITORY / "examples/oncall" / path.relative_to(empty)
-        assert len({re.sub(r'"?\w{40,}"?', "", file.read_text()) for file in (path, example)}) == 1, example
+        assert (
+            len({re.sub(r'"?\w{40,}"?(  # main)?', "", file.read_text()) for file in (path, example)}) == 1
+        ), example
 
     outputs = _follow_tutorial(second, empty, script)
     assert all(text in outputs["kagent-render diff main"] for text in ("Never delete", "Name the cause"))
