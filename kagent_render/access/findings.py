@@ -19,6 +19,8 @@ from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
 
+_Grants = dict[Profile, dict[str, list[Grant]]]
+
 
 @dataclass(frozen=True, slots=True)
 class Finding:
@@ -68,18 +70,21 @@ class Comparison:
 def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison:
     """Return the grants of `head` that `base` does not cover, as findings in the order of the rules."""
     comparison = Comparison()
-    old_grants = {profile: grants for access in base for profile, grants in access.grants.items()}
+    old_grants: _Grants = {}
+    for access in base:
+        old_grants |= access.grants
     for access, old_profiles in _match_environments(base, head):
         comparison.earlier |= _match_agents(old_profiles, access.profiles)
         for rule in RULES:
-            held = (grant for old in old_profiles for grant in old_grants[old][rule])
-            shared, gains = Baseline(grant for grant in held if not grant.is_per_agent), []
+            shared = Baseline(
+                grant for grant in _collect(old_grants, old_profiles, rule) if not grant.is_per_agent
+            )
+            gains = []
             for profile, grants in access.grants.items():
-                if any(old_grants[old][rule] == grants[rule] for old in comparison.earlier[profile]):
+                held = _collect(old_grants, comparison.earlier[profile], rule)
+                if held == grants[rule]:
                     continue  # Most agents are unchanged.
-                own = Baseline(
-                    grant for old in comparison.earlier[profile] for grant in old_grants[old][rule]
-                )
+                own = Baseline(held)
                 for grant in grants[rule]:
                     baseline = own if grant.is_per_agent else shared
                     if remainder := baseline.subtract(grant):
@@ -89,6 +94,13 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
                 for profile in {gain.profile for gain in group}:
                     comparison.by_profile[profile].append(comparison.findings[-1])
     return comparison
+
+
+def _collect(grants: _Grants, profiles: Sequence[Profile], rule: str) -> list[Grant]:
+    collected: list[Grant] = []
+    for profile in profiles:
+        collected += grants[profile][rule]
+    return collected
 
 
 def _match_environments(

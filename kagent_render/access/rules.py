@@ -726,7 +726,7 @@ def _list_repositories(
         url = settings.get("url") or f"{settings.get('endpoint')}/{settings.get('bucketName')}"
         yield _name_branch(str(url), [settings.get("ref"), settings.get("include")]), place
     if not places and name != "flux-system":
-        yield f"{kind} {name}, which is not in the repository", step
+        yield f"{kind} {name}, which was not found", step
 
 
 def _name_repository(url: str) -> str:

@@ -17,12 +17,12 @@ from kagent_render.cli.options import CliOptions, charts_option, offline_option,
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document
 from kagent_render.common.console import Command, ExitCode, path_option, use_color
-from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
 from kagent_render.harden.effects import list_agents
 from kagent_render.harden.recipes import RECIPES, Request, is_selected
-from kagent_render.harden.trial import Fix, list_fixes, open_version, try_fix
+from kagent_render.harden.trial import Fix, Version, list_fixes, open_version, try_fix
 from kagent_render.manifests.paths import NAMESPACE_PATTERN
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.review.diff import diff_edits
@@ -51,19 +51,14 @@ def command(
     if not all(map(NAMESPACE_PATTERN.fullmatch, edit_in)):
         raise click.UsageError("`--edit-in` must be at most 63 lowercase letters, digits and `-`")
     with show_progress(options) as progress, open_version(options, progress) as base:
-        for agent in agents:
-            if not any(is_selected(profile, [agent]) for _, profile in list_agents(base.access)):
-                raise RenderError(
-                    f"no agent is named `{printable(agent)}`", "run `kagent-render show` for a list"
-                )
-        head, request = base, Request(agents, edit_in)
-        fixes = [] if names else list_fixes(base, request)
-        for name in (name for name in RECIPES if name in names):
-            fixes.append(try_fix(head, name, request))
-            head = fixes[-1].result or head
+        head, fixes = _try_fixes(base, names, Request(agents, edit_in))
 
-    skipped = [diagnostic for fix in fixes for diagnostic in fix.skipped]
-    is_refused = bool(names) and any(fix.skipped and (options.strict or not fix.result) for fix in fixes)
+    skipped: list[Diagnostic] = []
+    is_refused = False
+    for fix in fixes:
+        skipped += fix.skipped
+        if names and fix.skipped and (options.strict or not fix.result):
+            is_refused = True
     if is_refused:
         head, fixes, skipped = base, [], [replace(found, severity=Severity.ERROR) for found in skipped]
     fixes, report = [fix for fix in fixes if fix.result], ProjectReport(base.view.top, skipped)
@@ -71,7 +66,9 @@ def command(
         FileEdit(path, base.read(path), data) for path, data in sorted((head.options.edits or {}).items())
     ]
     color = use_color(options.color_mode, sys.stdout)
-    lines = [line for fix in fixes for line in _format_fix(fix, Style(color), options.verbose)]
+    lines: list[str] = []
+    for fix in fixes:
+        lines += _format_fix(fix, Style(color), options.verbose)
     if edits and not dry_run:
         with show_progress(options) as progress:
             review = diff_edits(head.options, progress)
@@ -100,6 +97,23 @@ def command(
     sys.exit(ExitCode.FINDINGS if is_refused else ExitCode.CLEAN)
 
 
+def _try_fixes(base: Version, names: Sequence[str], request: Request) -> tuple[Version, list[Fix]]:
+    """Apply the named fixes in memory, each on top of the last. Without names, try each one on its own."""
+    for agent in request.agents:
+        if not any(is_selected(profile, [agent]) for _, profile in list_agents(base.access)):
+            raise RenderError(
+                f"no agent is named `{printable(agent)}`", "run `kagent-render show` for a list"
+            )
+    if not names:
+        return base, list_fixes(base, request)
+    head, fixes = base, []
+    for name in RECIPES:
+        if name in names:
+            fixes.append(try_fix(head, name, request))
+            head = fixes[-1].result or head
+    return head, fixes
+
+
 def _format_fix(fix: Fix, style: Style, verbose: bool) -> Iterator[str]:
     join = ", ".join if verbose else format_names
     rows = {
@@ -113,10 +127,9 @@ def _format_fix(fix: Fix, style: Style, verbose: bool) -> Iterator[str]:
     ]
     yield f"{style.bold(fix.name)}: {RECIPES[fix.name].summary}"
     for label, texts in (rows | {"Note": fix.notes}).items():
-        lines = (
-            line for text in texts for line in textwrap.wrap(printable(text), 99, break_on_hyphens=False)
-        )
-        yield from (
-            f"  {style.dim(('' if index else label).ljust(9))}{line}" for index, line in enumerate(lines)
-        )
+        heading = label
+        for text in texts:
+            for line in textwrap.wrap(printable(text), 99, break_on_hyphens=False):
+                yield f"  {style.dim(heading.ljust(9))}{line}"
+                heading = ""
     yield ""

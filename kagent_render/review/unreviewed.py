@@ -52,9 +52,12 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
 def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
     """Yield the gaps that may now deploy something else. An untouched gap must not fail every review."""
     old, new = base.view.gaps, head.view.gaps
-    old_grants = {digest for gap in old for digest in gap.grants}
     new_paths = {gap.path for gap in new}
-    vanished = [gap for gap in old if gap.path not in new_paths]
+    old_grants, vanished = set[str](), list[Gap]()
+    for gap in old:
+        old_grants |= gap.grants
+        if gap.path not in new_paths:
+            vanished.append(gap)
     for gap in new:
         # A gap may move to another file, but staging's content says nothing about production's.
         in_same_file = [earlier for earlier in old if earlier.path == gap.path]
@@ -82,7 +85,7 @@ def _diff_file(base: Side, head: Side, path: str) -> Patch:
     if b"\0" in old + new or max(len(old), len(new)) > MAX_TEXT_FILE_BYTES:
         return Patch("", kind, note="the file is binary or too large to show")
     # Any other file, such as `.env` or `.tfvars`, may consist of nothing but secrets.
-    is_secret = any(path in side.inventory.secret_files for side in (base, head))
+    is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):
         return Patch("", kind, note="the file may hold secrets, so it is not shown" if old != new else "")
     return Patch(
