@@ -407,7 +407,7 @@ def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str,
         kind,
         combine(field.effect for field in fields),
         patches=(Patch("", kind, lines),) if lines else (),
-        note="its values changed" if old and has_new_values else "",
+        note="its values were edited or encrypted again" if old and has_new_values else "",
         detail=_name_fields(fields),
     )
 

@@ -354,7 +354,14 @@ class _ReviewBuilder:
             len({gap.path for gap in head.view.gaps}),
             (*self._access.findings, *list_output_findings(self._subjects, head.projects)),
             len(head.access),
+            tuple(dict.fromkeys(self._list_upgrades())),
         )
+
+    def _list_upgrades(self) -> Iterator[str]:
+        for label, new in self._head.charts.items():
+            old = self._base.charts.get(label, new)
+            if old.version != new.version:
+                yield f"{new.name} {old.version or 'latest'} → {new.version or 'latest'}"
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         """Compare a project's settings, output and tests. One of its two versions may be missing."""

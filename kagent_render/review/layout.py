@@ -95,6 +95,8 @@ def build_blocks(review: Review) -> list[Block]:
     # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
     findings = list(_describe_findings(review))
     blocks.sort(key=lambda block: block.rank)
+    if review.upgrades:
+        blocks.insert(0, Block("Charts", [Line("~", "; ".join(review.upgrades))]))
     if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
         blocks[0] = replace(blocks[0], lines=[*findings.pop().lines, *blocks[0].lines])
     return findings + blocks

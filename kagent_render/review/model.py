@@ -393,6 +393,7 @@ class Review:
         unread: How many files that may affect agents could not be read, whether or not they changed.
         findings: What the head allows and the base does not. Each fails both gates.
         environments: How many environments the head has.
+        upgrades: The charts on agents' paths that have another version, as `NAME OLD → NEW`.
     """
 
     base: SideRef
@@ -406,6 +407,7 @@ class Review:
     unread: int = 0
     findings: tuple[Finding, ...] = ()
     environments: int = 1
+    upgrades: tuple[str, ...] = ()
 
     @property
     def changes(self) -> list[Change]:
@@ -462,7 +464,7 @@ def format_verdict(review: Review) -> str:
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
     elif review.widens and not review.head_errors:
-        parts.append("no risk found")
+        parts.insert(0, "No risk found")
     elif not review.subjects and not review.unreviewed:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
     return " · ".join(parts)
@@ -474,6 +476,7 @@ _HEADLINES: Final = {
     "unreviewed": ("1 file not reviewed", "{} files not reviewed"),
     "added": ("1 new agent", "{} new agents"),
     "widens": ("1 agent widens access", "{} agents widen access"),
+    "depends": ("1 agent depends on a changed object", "{} agents depend on a changed object"),
     "uncertain": (
         "1 agent is uncertain, which counts as widening",
         "{} agents are uncertain, which counts as widening",
@@ -503,6 +506,8 @@ def _categorize(subject: Subject) -> str:
         return subject.kind.value
     if subject.is_risky:
         return "risky"  # The findings count it.
+    if {change.topic for change in subject.changes if change.widens} == {topics.DEPENDENCY}:
+        return "depends"
     return "refused" if subject.is_refused and subject.effect is not Effect.WIDENS else subject.effect.value
 
 

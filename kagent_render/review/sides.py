@@ -22,8 +22,9 @@ from kagent_render.review.model import LockState, SideRef, SubjectSnapshot
 from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.sources.inferred import CompiledObjects, is_same_object, list_used
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import Source
+from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.references import ANY, is_agent, is_installation
+from kagent_render.sources.releases import RemoteChart
 
 
 @dataclass(eq=False)
@@ -72,6 +73,19 @@ class Side:
         """The objects, such as kagent's controller, that affect all agents although none refers to them."""
         objects = filter(is_installation, self.inventory.objects)
         return [document for document in objects if not self.view.is_excluded(document.path)]
+
+    @cached_property
+    def charts(self) -> dict[str, RemoteChart]:
+        """The remote charts that agents may depend on, by the label of their release."""
+        charts = {}
+        for source in self.inventory.sources:
+            if (
+                source.matters
+                and isinstance(source, HelmSource)
+                and isinstance(source.release.chart, RemoteChart)
+            ):
+                charts[source.label] = source.release.chart
+        return charts
 
     def has_failed(self, source: Source) -> bool:
         """Return whether the other version's `source` exists here too, but could not be built."""

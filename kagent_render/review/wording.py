@@ -307,6 +307,10 @@ def _write_binding(group: Sequence[Change], _subject: Subject) -> str:
 
 def _write_objects(group: Sequence[Change], _subject: Subject) -> str:
     fields = f": {group[0].detail}" if group[0].detail and group[0].kind is ChangeKind.CHANGED else ""
+    # If one line changed, show it here, so that the reader need not find it in the diff.
+    edits = [line for patch in group[0].patches for line in patch.lines if line[:1] in "+-"]
+    if fields and [line[0] for line in edits] == ["-", "+"] and len("".join(edits)) < MAX_VALUE_CHARS:
+        fields += " " + " → ".join(line[1:].split(": ", 1)[-1].strip() for line in edits)
     return format_list((change.name for change in group), 6) + fields or "the output"
 
 
@@ -321,6 +325,6 @@ _WRITERS: Final[Mapping[Topic, Callable[[Sequence[Change], Subject], str]]] = {
     topics.UNDEPLOYED: lambda group, subject: (
         f"a reference to {_write_objects(group, subject)}, not found in Git"
     ),
-    topics.EDIT: lambda *_: "an edit without effect",
+    topics.EDIT: lambda *_: "an edit that leaves its access and settings the same",
 }
 """How to describe a group of changes, by the topic of its first. The default is `_write_settings`."""
