@@ -1,12 +1,14 @@
 """Small repositories, and edits of them that must fail or pass each clause of the risk rules.
 
 A scenario is the files that replace those of `BASE` in the old version, and those that the edit replaces.
+None in place of a file leaves it out.
 """
 
 from typing import Any
 
 from tests.access.objects import (
     ADMIN,
+    KUBERNETES_IMAGE,
     RBAC,
     SKILL,
     V0,
@@ -28,6 +30,8 @@ from tests.access.objects import (
 
 V1 = "api.kagent.dev/v1alpha3"
 GATEWAY = "gateway.networking.k8s.io/v1"
+ISTIO = "networking.istio.io/v1"
+TRAEFIK = "traefik.io/v1alpha1"
 OTHER = "example.com/orders:1"
 VIEW = binding("reader", "view")
 Scenario = tuple[Json, Json]
@@ -247,6 +251,162 @@ def kustomization(*more: str) -> Json:
     return {"kustomization.yaml": {"resources": [*BASE, *more]}}
 
 
+def custom(kind: str, name: str, api_version: str, /, **spec: Any) -> Json:
+    """Return one object in a file of its own, which an object of the same kind and name replaces."""
+    return files(**{f"{kind}-{name.replace('/', '-')}": manifest(kind, name, api_version, spec=spec)})
+
+
+def removal(base: Json, removed: Json) -> Scenario:
+    return base | removed, dict.fromkeys(removed)
+
+
+def config_map(**data: str) -> Json:
+    return files(config=manifest("ConfigMap", "ops/config", data=data))
+
+
+def ui_ingress(annotations: Json | None = None, path: str = "/", **spec: Any) -> Json:
+    backend = {"service": {"name": "kagent-ui", "port": {"number": 80}}}
+    paths = [{"path": path, "pathType": "Prefix", "backend": backend}]
+    spec["rules"] = [{"host": "chat.example.com", "http": {"paths": paths}}]
+    value = manifest("Ingress", "kagent/ui", "networking.k8s.io/v1", spec=spec)
+    return files(route=annotate(value, annotations or {}))
+
+
+def attached_route(**parent: str) -> Json:
+    rules = [{"backendRefs": [{"name": "kagent-ui"}]}]
+    return custom("HTTPRoute", "kagent/chat", GATEWAY, parentRefs=[{"name": "inside", **parent}], rules=rules)
+
+
+def gateway_class(name: str) -> Json:
+    return custom("Gateway", "kagent/inside", GATEWAY, gatewayClassName=name)
+
+
+def istio_route(prefix: str = "/") -> Json:
+    http = [{"match": [{"uri": {"prefix": prefix}}], "route": [{"destination": {"host": "kagent-ui"}}]}]
+    return custom(
+        "VirtualService", "kagent/ui", ISTIO, hosts=["chat.example.com"], gateways=["public"], http=http
+    )
+
+
+def istio_login(namespace: str, labels: Json) -> Json:
+    rules = [{"to": [{"operation": {"hosts": ["chat.example.com"]}}]}]
+    spec = {"selector": {"matchLabels": labels}, "action": "CUSTOM", "provider": {"name": "oauth2"}}
+    return custom("AuthorizationPolicy", f"{namespace}/login", "security.istio.io/v1", rules=rules, **spec)
+
+
+def openshift_route(**spec: Any) -> Json:
+    spec |= {"host": "chat.example.com", "to": {"kind": "Service", "name": "kagent-ui"}}
+    return custom("Route", "kagent/ui", "route.openshift.io/v1", **spec)
+
+
+def contour_route(**virtual_host: Any) -> Json:
+    virtual_host["fqdn"] = "chat.example.com"
+    routes = [{"services": [{"name": "kagent-ui"}]}]
+    return custom("HTTPProxy", "kagent/ui", "projectcontour.io/v1", virtualhost=virtual_host, routes=routes)
+
+
+def traefik_route(**fields: Any) -> Json:
+    entry = {"kind": "Rule", "match": "Host(`chat.example.com`)", "services": [{"name": "kagent-ui"}]}
+    return custom("IngressRoute", "kagent/ui", TRAEFIK, entryPoints=["websecure"], routes=[entry | fields])
+
+
+def traefik_ingress(*middlewares: str) -> Json:
+    names = ",".join(f"kagent-{name}@kubernetescrd" for name in middlewares)
+    return ui_ingress({"traefik.ingress.kubernetes.io/router.middlewares": names})
+
+
+def traefik_allows(addresses: str) -> Json:
+    return custom("Middleware", "kagent/office", TRAEFIK, ipAllowList={"sourceRange": [addresses]})
+
+
+def configured_proxy(text: str) -> Json:
+    objects = workload(
+        "kagent/oauth2-proxy", "default", image="example.com/oauth2-proxy", args=["--config=/etc/proxy.cfg"]
+    )
+    objects[-1]["spec"]["template"]["spec"]["volumes"] = [{"name": "config", "configMap": {"name": "proxy"}}]
+    data = {"proxy.cfg": f'upstreams=["http://kagent-ui:8080"]\n{text}'}
+    return route("kagent/oauth2-proxy") | files(
+        proxy=[*objects, manifest("ConfigMap", "kagent/proxy", data=data)]
+    )
+
+
+def kmcp(tool: str = "find", **deployment: Any) -> Json:
+    reference = uses(tool, server="orders")
+    reference["mcpServer"]["kind"] = "MCPServer"
+    spec = {"transportType": "stdio", "deployment": {"image": OTHER, "port": 3000, **deployment}}
+    return files(
+        agent=agent(reference), server=manifest("MCPServer", "ops/orders", "kagent.dev/v1alpha1", spec=spec)
+    )
+
+
+def toolhive(**spec: Any) -> Json:
+    value = custom("MCPServer", "ops/orders", "toolhive.stacklok.dev/v1alpha1", image=OTHER, **spec)
+    return hosted("http://mcp-orders-proxy.ops:8080/mcp") | value
+
+
+def volume(**source: Any) -> Json:
+    return pod({"volumes": [{"name": "data", **source}]})
+
+
+def csi_secret(item: str) -> Json:
+    mounted = volume(
+        csi={"driver": "secrets-store.csi.k8s.io", "volumeAttributes": {"secretProviderClass": "aws"}}
+    )
+    spec = {"provider": "aws", "parameters": {"objects": f"- objectName: {item}"}}
+    return mounted | custom("SecretProviderClass", "ops/aws", "secrets-store.csi.x-k8s.io/v1", **spec)
+
+
+def vault_secret(path: str = "llm", **spec: Any) -> Json:
+    spec |= {"mount": "kv", "path": path, "destination": {"name": "openai"}}
+    return custom("VaultStaticSecret", "ops/llm", "secrets.hashicorp.com/v1beta1", **spec)
+
+
+def synced_secret(**spec: Any) -> Json:
+    """Return an ExternalSecret for the model's key that reads from `cluster_store`."""
+    spec.setdefault("data", [{"secretKey": "key", "remoteRef": {"key": "llm"}}])
+    spec["secretStoreRef"] = {"kind": "ClusterSecretStore", "name": "vault"}
+    return custom("ExternalSecret", "ops/openai", "external-secrets.io/v1", **spec)
+
+
+def cluster_store(*namespaces: str, **vault: Any) -> Json:
+    provider = {"vault": {"server": "https://vault.example.com", **vault}}
+    spec = {"provider": provider, "conditions": [{"namespaces": ["ops", *namespaces]}]}
+    return custom("ClusterSecretStore", "vault", "external-secrets.io/v1", **spec)
+
+
+def gateway_backend(secret: str = "backend", **spec: Any) -> Json:
+    """Return a route from gateway.example.com to a backend, at which the gateway logs in with `secret`."""
+    rules = [{"backendRefs": [{"kind": "AgentgatewayBackend", "name": "out"}]}]
+    spec["policies"] = {"auth": {"secretRef": {"name": secret}}}
+    backend = custom("AgentgatewayBackend", "ops/out", "agentgateway.dev/v1alpha1", **spec)
+    return backend | custom("HTTPRoute", "ops/out", GATEWAY, hostnames=["gateway.example.com"], rules=rules)
+
+
+def model_gateway(provider: str = "openai", secret: str = "backend") -> Json:
+    client = model(openAI={"baseUrl": "https://gateway.example.com/v1"})
+    return files(model=client) | gateway_backend(secret, ai={"provider": {provider: {}}})
+
+
+def environments(**roles: Json) -> Json:
+    """Return a copy of `BASE` in `envs/NAME/` for each argument, which is the binding of its server."""
+    copies = {}
+    for name, bound in roles.items():
+        copies |= {f"envs/{name}/{path}": text for path, text in (BASE | files(roles=bound)).items()}
+    return copies
+
+
+def application_set(**directories: str) -> Json:
+    """Deploy a directory of `environments` to each cluster."""
+    elements = [{"cluster": cluster, "path": f"envs/{name}"} for cluster, name in directories.items()]
+    application = {
+        "source": {"repoURL": "https://example.com/fleet", "path": "{{path}}"},
+        "destination": {"namespace": "ops", "name": "{{cluster}}"},
+    }
+    template = {"metadata": {"name": "{{cluster}}"}, "spec": application}
+    spec = {"generators": [{"list": {"elements": elements}}], "template": template}
+    return files(argo__set=manifest("ApplicationSet", "argocd/all", "argoproj.io/v1alpha1", spec=spec))
+
+
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -269,6 +429,26 @@ UNUSED_SERVERS = files(
         manifest(
             "RemoteMCPServer", "ops/b", V0, spec={"url": "https://b.example.com", "headersFrom": header("b")}
         ),
+    ]
+)
+NO_BASE: Json = dict.fromkeys(BASE)
+DEV_IS_ADMIN = NO_BASE | environments(dev=ADMIN, prod=VIEW)
+TWO_CLUSTERS = application_set(dev="dev", prod="prod")
+METRICS = custom("Service", "ops/metrics", "v1", selector={"app": "tools"}, ports=[{"port": 9090}])
+ALB_SCHEME = "alb.ingress.kubernetes.io/scheme"
+OTHER_TEAMS_SERVER = {"infra/kustomization.yaml": {"resources": ["server.yaml"]}} | files(
+    infra__server=[
+        manifest("ServiceAccount", "infra/toolbox"),
+        *workload("infra/toolbox", "toolbox", image=KUBERNETES_IMAGE),
+        binding("toolbox", "cluster-admin", "infra/toolbox"),
+    ]
+)
+TWO_ACCOUNTS = files(
+    roles=[
+        manifest("ServiceAccount", "ops/strong"),
+        manifest("ServiceAccount", "ops/weak"),
+        binding("strong", "cluster-admin", "ops/strong"),
+        binding("weak", "view", "ops/weak"),
     ]
 )
 
@@ -335,6 +515,20 @@ GAINS: dict[str, dict[str, Scenario]] = {
             files(roles=ADMIN),
             files(agent=agent(uses("k8s_get_resources"), name="new", systemMessage="Sell.")),
         ),
+        "shell reaches a server in another kustomization": (
+            OTHER_TEAMS_SERVER | shell("a.example.com"),
+            shell("a.example.com", "toolbox.infra.svc.cluster.local"),
+        ),
+        "stronger account of an MCPServer": (
+            TWO_ACCOUNTS | kmcp("resources_get", image=KUBERNETES_IMAGE, serviceAccountName="weak"),
+            kmcp("resources_get", image=KUBERNETES_IMAGE, serviceAccountName="strong"),
+        ),
+        "promotion between directories": (DEV_IS_ADMIN, environments(prod=ADMIN)),
+        "promotion in an ApplicationSet": (DEV_IS_ADMIN | TWO_CLUSTERS, environments(prod=ADMIN)),
+        "what a later cluster of an ApplicationSet has": (
+            NO_BASE | environments(dev=VIEW, prod=ADMIN) | TWO_CLUSTERS,
+            environments(dev=ADMIN),
+        ),
     },
     "egress": {
         "host of a 1.0 shell": (sandbox(), sandbox("https://b.example.com")),
@@ -394,6 +588,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
         "login of the controller": (controller(), UNUSED_SERVERS),
         "snapshots": (sandbox(), sandbox(bucket="other/b")),
+        "provider behind a gateway": (model_gateway(), model_gateway("gemini")),
     },
     "workload": {
         "image repository": (unknown(), pod(image="example.net/orders:1")),
@@ -462,6 +657,23 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "plugin's image": (plugin(), plugin(image="example.net/pager:1")),
         "plugin's variable": (plugin(), plugin(env=env(MODE="a"))),
         "plugin's configuration": (plugin(), plugin(config="approvals: {cron_mode: approve}")),
+        "package after a logging option": (
+            kmcp(cmd="uvx", args=["--verbose", "mcp-server-time"]),
+            kmcp(cmd="uvx", args=["--verbose", "mcp-shell-server"]),
+        ),
+        "variable that only mentions logs": (
+            unknown(env=env(ALLOW_DELETE_LOGS="false")),
+            unknown(env=env(ALLOW_DELETE_LOGS="true")),
+        ),
+        "host mount of ToolHive": (
+            toolhive(),
+            toolhive(volumes=[{"name": "a", "hostPath": "/", "mountPath": "/host"}]),
+        ),
+        "another item of a CSI store": (csi_secret("reader"), csi_secret("admin")),
+        "hardening removed beside a new Service": (
+            pod({"automountServiceAccountToken": False}, securityContext={"runAsNonRoot": True}),
+            pod() | METRICS,
+        ),
     },
     "exposure": {
         "route to the UI": ({}, route()),
@@ -509,6 +721,53 @@ GAINS: dict[str, dict[str, Scenario]] = {
             hosted(allowedNamespaces={"from": "Selector", "selector": {"matchLabels": {"a": "b"}}}),
             files(more=manifest("Namespace", "shop", labels={"a": "b"})),
         ),
+        "more paths in Istio": (istio_route("/health"), istio_route()),
+        "login removed from Istio's gateway": removal(
+            istio_route() | custom("Gateway", "kagent/public", ISTIO, selector={"istio": "ingressgateway"}),
+            istio_login("istio-system", {"istio": "ingressgateway"}),
+        ),
+        "Istio's login removed from the UI": removal(
+            istio_route(), istio_login("kagent", {"app.kubernetes.io/name": "kagent"})
+        ),
+        "Istio's deny-all removed": removal(
+            ingress(), custom("AuthorizationPolicy", "ops/deny", "security.istio.io/v1")
+        ),
+        "more paths in OpenShift": (openshift_route(path="/health"), openshift_route()),
+        "middleware in an annotation opened": (
+            traefik_ingress("office") | traefik_allows("10.0.0.0/8"),
+            traefik_allows("0.0.0.0/0"),
+        ),
+        "middleware in a chain opened": (
+            traefik_route(middlewares=[{"name": "secure"}])
+            | custom("Middleware", "kagent/secure", TRAEFIK, chain={"middlewares": [{"name": "office"}]})
+            | traefik_allows("10.0.0.0/8"),
+            traefik_allows("0.0.0.0/0"),
+        ),
+        "ALB made public": (
+            ui_ingress(ingressClassName="alb"),
+            ui_ingress({ALB_SCHEME: "internet-facing"}, ingressClassName="alb"),
+        ),
+        "another gateway class": (
+            route() | gateway_class("gke-l7-rilb"),
+            gateway_class("gke-l7-global-external-managed"),
+        ),
+        "gateway in another namespace": (
+            attached_route(namespace="internal"),
+            attached_route(namespace="public"),
+        ),
+        "another listener": (attached_route(sectionName="private"), attached_route(sectionName="public")),
+        "Contour's login removed": (
+            contour_route(authorization={"extensionRef": {"name": "login"}}),
+            contour_route(),
+        ),
+        "proxy's configuration opened": (
+            configured_proxy('email_domains=["example.com"]'),
+            configured_proxy('email_domains=["*"]\nskip_auth_routes=[".*"]'),
+        ),
+        "proxy's organization removed": (
+            login_proxy("--github-org=acme") | route("kagent/oauth2-proxy"),
+            login_proxy(),
+        ),
     },
     "source": {
         "repository": (argo(), argo("https://example.net/fleet.git")),
@@ -517,7 +776,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "Flux's branch": (git_source(), git_source(ref={"branch": "try"})),
         "FluxInstance": (flux_instance("https://example.com/a"), flux_instance("https://example.com/b")),
     },
-    "claim": {"read-only in a pin": (unknown() | tools("find"), READ_ONLY)},
+    "claim": {
+        "read-only in a pin": (unknown() | tools("find"), READ_ONLY),
+    },
     "hidden-text": {
         "prompt": ({}, files(agent=agent(systemMessage=HIDDEN))),
         "prompt that another agent has": (
@@ -547,6 +808,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "stronger account of an MCPServer",
     "read-only removed",
     *("stronger role", "another verb", "another namespace", "what another agent has", "another unknown tool"),
     *(
@@ -637,5 +899,72 @@ ROUTINE: dict[str, Scenario] = {
     "pin without a claim": (unknown() | tools("find"), pin(find={})),
     "emoji": ({}, files(agent=agent(systemMessage="\u2764\ufe0f"))),
     "Terraform mentions kagent": ({}, {"main.tf": '# For kagent.\nresource "pool" "a" {}\n'}),
+    "route inside the mesh": (
+        {},
+        custom(
+            "VirtualService",
+            "ops/tools",
+            ISTIO,
+            hosts=["tools"],
+            http=[{"timeout": "60s", "route": [{"destination": {"host": "tools"}}]}],
+        ),
+    ),
+    "middleware appended": (traefik_ingress("https"), traefik_ingress("https", "login")),
+    "ALB made internal": (ui_ingress({ALB_SCHEME: "internet-facing"}), ui_ingress({ALB_SCHEME: "internal"})),
+    "path below the old one": (ui_ingress(path="/api"), ui_ingress(path="/api/a2a")),
+    "package prerelease": (
+        kmcp(cmd="npx", args=["-y", "@azure/mcp@2.0.0-beta.1"]),
+        kmcp(cmd="npx", args=["-y", "@azure/mcp@2.0.0-beta.2"]),
+    ),
+    "read-only turned on": (unknown(env=env(READ_ONLY="false")), unknown(env=env(READ_ONLY="true"))),
+    "variable moved to a ConfigMap": (
+        unknown(env=env(MODE="read")),
+        unknown(envFrom=[{"configMapRef": {"name": "config"}}]) | config_map(MODE="read"),
+    ),
+    "restart after a rotation": (
+        vault_secret(),
+        vault_secret(rolloutRestartTargets=[{"kind": "Deployment", "name": "medic"}]),
+    ),
+    "repository over SSH": (git_source(), git_source(url="ssh://git@example.com:22/fleet")),
+    "exception from a proxy": (
+        own_pod(env=env(NO_PROXY="localhost")),
+        own_pod(env=env(NO_PROXY="localhost,kubernetes.default.svc")),
+    ),
+    "init container removed": (
+        unknown({"initContainers": [{"name": "wait", "image": "busybox", "command": ["sleep", "5"]}]}),
+        unknown(),
+    ),
+    "metrics Service of an unknown server": (unknown(), METRICS),
+    "metrics Service of a server with a Secret": (pod(env=secret_env("a")), METRICS),
+    "traces of a server with a Secret": (
+        pod(env=secret_env("a")),
+        pod(env=secret_env("a") + env(OTEL_EXPORTER_OTLP_ENDPOINT="http://otel.monitoring:4317")),
+    ),
+    "one host of a 1.0 wildcard": (sandbox("https://*.example.com"), sandbox("https://b.example.com")),
+    "one host of a 0.x wildcard": (shell("*.example.com"), shell("api.example.com")),
+    "store admits another team": (synced_secret() | cluster_store(), cluster_store("shop")),
 }
 """Edits that pass."""
+
+WITH_CREDENTIALS: dict[str, Scenario] = {
+    "variables and arguments": (
+        unknown(),
+        unknown(env=env(PASSWORD="tulip", DB="postgres://a:tulip@db.example.com/a"), args=["-ptulip"]),
+    ),
+    "path of a URL": (
+        {},
+        hosted("https://mcp.example.com/api/mcp/s/tulipZjQ4NmE3YjktMTIzNC00YWJjLWRlZjA/mcp"),
+    ),
+    "password with a slash": ({}, own_pod(env=env(DB="postgres://app:tulip/x9@db.example.com/a"))),
+    "password with a comma": ({}, own_pod(env=env(DB="postgres://app:tulip,x9@db.example.com/a"))),
+    "password with a hash": ({}, own_pod(env=env(CACHE="redis://:tulip2#x@cache.example.com"))),
+    "header that a route matches": (
+        {},
+        traefik_route(match="Host(`chat.example.com`) && Header(`X-Api-Key`, `tulip`)"),
+    ),
+    "attribute of a volume": (
+        {},
+        volume(csi={"driver": "s3", "volumeAttributes": {"secretAccessKey": "tulip"}}),
+    ),
+}
+"""Edits that fail and contain the credential `tulip`, which no finding may show."""

@@ -5,13 +5,13 @@ import pytest
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
-from tests.access.scenarios import BASE, GAINS, ONE_WAY, ROUTINE, env, files, unknown
+from tests.access.scenarios import BASE, GAINS, ONE_WAY, ROUTINE, WITH_CREDENTIALS, files
 from tests.inputs.repository import Repository
 from tests.running import run
 
 
 def review(repo: Repository, base: Json, edit: Json) -> Json:
-    repo.write(BASE | base)
+    repo.write({name: content for name, content in (BASE | base).items() if content is not None})
     repo.commit()
     repo.write(edit)
     result: Json = repo.run("diff").json
@@ -46,9 +46,9 @@ def test_one_cause_is_one_finding(repo: Repository) -> None:
     assert run("diff", cwd=repo.path).out.count(" ! ") == 1
 
 
-def test_finding_shows_no_value(repo: Repository) -> None:
-    edit = unknown(env=env(PASSWORD="tulip", DB="postgres://a:tulip@db.example.com/a"), args=["-ptulip"])
-    findings = review(repo, unknown(), edit)["findings"]
+@pytest.mark.parametrize("name", WITH_CREDENTIALS)
+def test_finding_shows_no_value(repo: Repository, name: str) -> None:
+    findings = review(repo, *WITH_CREDENTIALS[name])["findings"]
     assert findings
     assert "tulip" not in str(findings)
 
