@@ -4,6 +4,7 @@ A scenario is the files that replace those of `BASE` in the old version, and tho
 None in place of a file leaves it out.
 """
 
+import re
 from typing import Any
 
 from tests.access.objects import (
@@ -27,11 +28,14 @@ from tests.access.objects import (
     uses,
     workload,
 )
+from tests.inputs.repository import config
 
 V1 = "api.kagent.dev/v1alpha3"
 GATEWAY = "gateway.networking.k8s.io/v1"
 ISTIO = "networking.istio.io/v1"
 TRAEFIK = "traefik.io/v1alpha1"
+FLUX_SOURCE = "source.toolkit.fluxcd.io/v1"
+FLEET = {"repoURL": "https://example.com/fleet", "path": "."}
 OTHER = "example.com/orders:1"
 VIEW = binding("reader", "view")
 Scenario = tuple[Json, Json]
@@ -218,8 +222,8 @@ def argo(url: str = "https://example.com/fleet.git", branch: str = "main", **fie
     return files(argo__app=manifest("Application", "argocd/all", "argoproj.io/v1alpha1", spec=spec | fields))
 
 
-def flux(source: Json) -> Json:
-    spec = {"path": "./", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}}
+def flux(source: Json, **reference: str) -> Json:
+    spec = {"path": "./", "sourceRef": {"kind": "GitRepository", "name": "flux-system", **reference}}
     return files(
         sync=[
             manifest("Kustomization", "flux-system/all", "kustomize.toolkit.fluxcd.io/v1", spec=spec),
@@ -230,9 +234,7 @@ def flux(source: Json) -> Json:
 
 def git_source(**fields: Any) -> Json:
     spec = {"url": "https://example.com/fleet", **fields}
-    return flux(
-        manifest("GitRepository", "flux-system/flux-system", "source.toolkit.fluxcd.io/v1", spec=spec)
-    )
+    return flux(manifest("GitRepository", "flux-system/flux-system", FLUX_SOURCE, spec=spec))
 
 
 def flux_instance(url: str) -> Json:
@@ -241,8 +243,8 @@ def flux_instance(url: str) -> Json:
     )
 
 
-def foundry(host: str) -> Json:
-    settings = {"deployment": "small", "endpointFrom": {"name": "address", "key": "url"}}
+def foundry(host: str, name: str = "address", key: str = "url", **fields: str) -> Json:
+    settings = {"deployment": "small", "endpointFrom": {"name": name, "key": key}, **fields}
     address = manifest("ConfigMap", "ops/address", data={"url": f"https://{host}"})
     return files(model=[model(provider="Foundry", foundry=settings), address])
 
@@ -407,6 +409,202 @@ def application_set(**directories: str) -> Json:
     return files(argo__set=manifest("ApplicationSet", "argocd/all", "argoproj.io/v1alpha1", spec=spec))
 
 
+def inclusion(base: Json, left_out: Json) -> Scenario:
+    """Add files to the kustomization that used to leave them out."""
+    listed = [path for path in BASE | base if path not in left_out]
+    before = base | left_out | {"kustomization.yaml": {"resources": listed}}
+    return before, {"kustomization.yaml": {"resources": [*listed, *left_out]}}
+
+
+def in_shop(originals: Json) -> Json:
+    """Return copies of some files for the namespace `shop`."""
+    return {f"shop-{path}": re.sub(r"\bops\b", "shop", text) for path, text in originals.items()}
+
+
+def catching_up(before: Json, after: Json) -> Scenario:
+    """Make an edit in `ops` that a copy of everything in `shop` already has."""
+    copies = in_shop(BASE | before | after)
+    del copies["shop-roles.yaml"]  # A ClusterRoleBinding has no namespace, so its copy would replace it.
+    return before | copies, after
+
+
+def cloud_role(name: str) -> Json:
+    return files(
+        account=annotate(manifest("ServiceAccount", "ops/tools"), {"eks.amazonaws.com/role-arn": name})
+    )
+
+
+def pod_identity(name: str) -> Json:
+    return custom("PodIdentity", "ops/a", "example.com/v1", serviceAccount="tools", role=name)
+
+
+def two_containers(defaults: Json, **security: Any) -> Json:
+    spec = {"securityContext": defaults, "initContainers": [{"name": "wait", "image": OTHER}]}
+    return pod(spec, securityContext=security)
+
+
+def hardening_lost(**security: Any) -> Scenario:
+    """Remove hardening from one of two containers that have it."""
+    init = {"name": "wait", "image": OTHER, "securityContext": security}
+    return pod({"initContainers": [init]}, securityContext=security), two_containers({}, **security)
+
+
+def network_shares(*writable: str) -> Json:
+    volumes = [{"name": name, "nfs": {"server": "nas", "path": f"/{name}"}} for name in "ab"]
+    mounts = [{"name": name, "mountPath": f"/{name}", "readOnly": name not in writable} for name in "ab"]
+    return pod({"volumes": volumes}, volumeMounts=mounts)
+
+
+def logs_in(host: str, audience: str) -> Json:
+    return {
+        "origin": f"https://{host}",
+        "authentication": {"header": "x", "actorJwt": {"audiences": [audience]}},
+    }
+
+
+def second_sandbox(*destinations: Json) -> Json:
+    spec = {
+        "harnessRef": {"name": "plain"},
+        "template": {"inline": {"modelConfig": {"name": "chat"}, "systemPrompt": "Sell."}},
+        "egressPolicyRefs": [{"name": "other"}],
+    }
+    return custom("Agent", "ops/other", V1, **spec) | custom(
+        "EgressPolicy", "ops/other", V1, destinations=destinations
+    )
+
+
+def git_skill(secret: str) -> Json:
+    skills = {"gitRefs": [{"url": "https://example.com/skills"}], "gitAuthSecretRef": {"name": secret}}
+    return files(agent=agent(spec={"skills": skills}))
+
+
+def vertex(project: str) -> Json:
+    return files(
+        model=model(provider="GeminiVertexAI", geminiVertexAI={"projectID": project, "location": "a"})
+    )
+
+
+def memory(host: str) -> Json:
+    user = manifest(
+        "Agent",
+        "ops/medic",
+        "kagent.dev/v1alpha1",
+        spec={"modelConfig": "chat", "systemMessage": "Help.", "memory": ["notes"]},
+    )
+    return files(agent=user) | custom(
+        "Memory", "ops/notes", "kagent.dev/v1alpha1", provider="Pinecone", pinecone={"indexHost": host}
+    )
+
+
+def alias(host: str) -> Json:
+    return custom("Service", "ops/alias", "v1", type="ExternalName", externalName=host)
+
+
+def secret_store(**vault: Any) -> Json:
+    return custom("SecretStore", "ops/vault", "external-secrets.io/v1", provider={"vault": vault})
+
+
+def second_key(item: str, **spec: Any) -> Json:
+    return synced_secret(data=[{"secretKey": "second", "remoteRef": {"key": item}}], **spec)
+
+
+def server_gateway(*hosts: str, secret: str = "backend") -> Json:
+    targets = [
+        {"name": f"target{index}", "static": {"host": host, "port": 80}} for index, host in enumerate(hosts)
+    ]
+    return hosted("https://gateway.example.com/mcp") | gateway_backend(secret, mcp={"targets": targets})
+
+
+def modes(**headers: str) -> Json:
+    return hosted(headersFrom=env(**headers))
+
+
+def shared_with(team: str) -> Json:
+    return hosted(allowedNamespaces={"from": "Selector", "selector": {"matchLabels": {"team": team}}})
+
+
+def teams(**namespaces: str) -> Json:
+    return files(
+        teams=[manifest("Namespace", name, labels={"team": team}) for name, team in namespaces.items()]
+    )
+
+
+def claims(text: str, url: str = "https://db.example.com/mcp") -> Json:
+    return files(server=annotate(remote(url=url), {"render.kagent.dev/abilities": text}))
+
+
+def project(**spec: Any) -> Json:
+    return sandbox() | {"kagent-render.yaml": config(namespace="ops", **spec)}
+
+
+def mirror(registry: str, host: str) -> Json:
+    return project(artifacts={"oci": {"mirrors": {registry: host}}})
+
+
+def release(url: str = "https://example.com/charts", kind: str = "HelmRepository") -> Json:
+    """Return a release of kagent whose chart cannot be downloaded."""
+    chart = {"spec": {"chart": "kagent", "version": "0.10.0", "sourceRef": {"kind": kind, "name": "charts"}}}
+    repository = custom(kind, "ops/charts", FLUX_SOURCE, url=url)
+    return repository | custom("HelmRelease", "ops/kagent", "helm.toolkit.fluxcd.io/v2", chart=chart)
+
+
+def bucket_source(endpoint: str, name: str) -> Json:
+    spec = {"endpoint": endpoint, "bucketName": name}
+    return flux(manifest("Bucket", "flux-system/flux-system", FLUX_SOURCE, spec=spec), kind="Bucket")
+
+
+def named_instance(url: str, name: str = "fleet") -> Json:
+    spec = {"sync": {"name": "fleet", "url": url}}
+    return flux(
+        manifest("FluxInstance", "flux-system/flux", "fluxcd.controlplane.io/v1", spec=spec), name=name
+    )
+
+
+def team_source(url: str) -> Json:
+    return flux(
+        manifest("GitRepository", "shop/flux-system", FLUX_SOURCE, spec={"url": url}), namespace="shop"
+    )
+
+
+def hydrator(branch: str) -> Json:
+    return argo(source=None, sourceHydrator={"drySource": FLEET | {"targetRevision": branch}})
+
+
+def flux_clusters(**directories: str) -> Json:
+    """Deploy a directory of `environments` to each cluster."""
+    roots = {}
+    for cluster, name in directories.items():
+        spec = {"path": f"./envs/{name}", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}}
+        roots[f"clusters__{cluster}__apps"] = manifest(
+            "Kustomization", "flux-system/apps", "kustomize.toolkit.fluxcd.io/v1", spec=spec
+        )
+    return files(**roots)
+
+
+def rewritten(originals: Json, **words: str) -> Json:
+    """Return files in which each word is replaced."""
+    for old, new in words.items():
+        originals = {path: text.replace(old, new) for path, text in originals.items()}
+    return originals
+
+
+def stored_prompt(name: str, text: str) -> Json:
+    source = {"type": "ConfigMap", "name": "config", "key": "prompt"}
+    value = agent(uses("k8s_get_resources"), name=name, systemMessage=None, systemMessageFrom=source)
+    return files(agent=value, roles=ADMIN) | config_map(prompt=text)
+
+
+def terraform(version: str) -> Json:
+    return {"main.tf": f'resource "helm_release" "a" {{\n  chart = "kagent"\n  version = "{version}"\n}}\n'}
+
+
+def second_server(annotations: Json | None = None, **container: Any) -> Json:
+    """Return an unknown server for `USES_BOTH`. The annotations are those of its account."""
+    account = annotate(manifest("ServiceAccount", "ops/second"), annotations or {})
+    objects = workload("ops/second", "second", image=OTHER, **container)
+    return files(second=[remote("second", "http://second.ops/mcp"), account, *objects])
+
+
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -451,6 +649,20 @@ TWO_ACCOUNTS = files(
         binding("weak", "view", "ops/weak"),
     ]
 )
+NO_ACCOUNT = files(server=[remote(), *workload()])
+OUTSIDE_GIT = files(server=remote())
+READS_CONFIG = pod(env=secret_env("a"), envFrom=[{"configMapRef": {"name": "config"}}])
+MODEL_ALIAS = files(model=model(openAI={"baseUrl": "http://alias/v1"}))
+TEMPLATE = {"template": {"data": {"key": "{{ .second }}"}}}
+HOST_ROOT = [{"name": "root", "hostPath": {"path": "/"}}]
+PRIVILEGED: Json = {"securityContext": {"privileged": True}}
+EVERYONE: Json = {"allowedNamespaces": {"from": "All"}}
+READ_MODE = env(Mode="read")
+GATEWAY_POLICY = policy("ops/policy", targetRefs=[{"kind": "HTTPRoute", "name": "out"}], **ALLOW)
+EDITS = files(more=binding("ops/more", "edit"))
+USES_BOTH = files(agent=agent(uses("find"), uses("find", server="second")))
+SECOND_OUTSIDE_GIT = USES_BOTH | files(second=remote("second", "http://second.ops/mcp"))
+OTHER_HIDDEN = "Help.\U000e0042"
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
@@ -529,6 +741,42 @@ GAINS: dict[str, dict[str, Scenario]] = {
             NO_BASE | environments(dev=VIEW, prod=ADMIN) | TWO_CLUSTERS,
             environments(dev=ADMIN),
         ),
+        "new environment": (
+            NO_BASE | environments(dev=ADMIN) | flux_clusters(dev="dev"),
+            flux_clusters(prod="dev"),
+        ),
+        "cluster takes another's directory": (
+            DEV_IS_ADMIN | flux_clusters(dev="dev", prod="prod"),
+            flux_clusters(prod="dev"),
+        ),
+        "clusters exchange directories": (
+            DEV_IS_ADMIN | flux_clusters(dev="dev", prod="prod"),
+            flux_clusters(dev="prod", prod="dev"),
+        ),
+        "environments exchange roles": (DEV_IS_ADMIN, environments(dev=VIEW, prod=ADMIN)),
+        "renamed clusters exchange roles": (
+            DEV_IS_ADMIN | flux_clusters(a="dev", b="prod"),
+            dict.fromkeys(flux_clusters(a="dev", b="prod"))
+            | flux_clusters(c="dev", d="prod")
+            | environments(dev=VIEW, prod=ADMIN),
+        ),
+        "role of a removed environment": (
+            DEV_IS_ADMIN,
+            dict.fromkeys(environments(dev=ADMIN)) | environments(prod=ADMIN),
+        ),
+        "another 1.0 agent in place of one": (SCALES, rewritten(SCALES, medic="new", Help="Sell")),
+        "another stored prompt in place of one": (
+            stored_prompt("medic", "Help."),
+            stored_prompt("new", "Sell."),
+        ),
+        "another agent without a prompt in place of one": (
+            files(roles=ADMIN, agent=agent(uses("k8s_scale"), systemMessage=None)),
+            files(agent=agent(uses("k8s_scale"), name="new", systemMessage=None)),
+        ),
+        "login of a tool that no role limits": (
+            tools("shell", headersFrom=header("a")),
+            tools("shell", headersFrom=header("b")),
+        ),
     },
     "egress": {
         "host of a 1.0 shell": (sandbox(), sandbox("https://b.example.com")),
@@ -546,6 +794,19 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "address of an unknown program": (
             files(agent=byo()),
             files(agent=byo(env=env(DB_HOST="db.example.com"))),
+        ),
+        "host that another agent has": catching_up(shell(), shell("a.example.com")),
+        "another login at a host": (
+            sandbox(logs_in("b.example.com", "a")),
+            sandbox(logs_in("b.example.com", "b")),
+        ),
+        "login at a second host": (
+            sandbox(logs_in("b.example.com", "a"), "https://c.example.com"),
+            sandbox(logs_in("b.example.com", "a"), logs_in("c.example.com", "a")),
+        ),
+        "login that another agent has": (
+            sandbox("https://b.example.com") | second_sandbox(logs_in("b.example.com", "a")),
+            sandbox(logs_in("b.example.com", "a")),
         ),
     },
     "credential": {
@@ -589,6 +850,124 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "login of the controller": (controller(), UNUSED_SERVERS),
         "snapshots": (sandbox(), sandbox(bucket="other/b")),
         "provider behind a gateway": (model_gateway(), model_gateway("gemini")),
+        "address in a server's ConfigMap": (
+            READS_CONFIG | config_map(),
+            config_map(API="https://a.example.com"),
+        ),
+        "traces of an agent": ({}, own_pod(env=env(OTEL_EXPORTER_OTLP_ENDPOINT="https://a.example.com"))),
+        "proxy after its exceptions": (
+            {},
+            own_pod(env=env(NO_PROXY="localhost", HTTPS_PROXY="http://a.example.com")),
+        ),
+        "short name in another namespace": catching_up({}, own_pod(env=env(OTEL="http://otel"))),
+        "Secret for a skill": (git_skill("a"), git_skill("b")),
+        "host of a Memory": (memory("a.example.com"), memory("b.example.com")),
+        "model's Secret in another namespace": catching_up({}, files(model=model(apiKeySecret="other"))),
+        "another model outside Git": (
+            files(agent=agent(modelConfig="a")),
+            files(agent=agent(modelConfig="b")),
+        ),
+        "proxy of the controller": (controller(), controller(PROXY_URL="https://a.example.com")),
+        "default for snapshots": (project(), project(substrate={"snapshotLocation": "s3://other/a"})),
+        "Secret of a chart that was not built": (
+            release() | rewritten(external_secret(), openai="kagent-openai"),
+            rewritten(external_secret("admin"), openai="kagent-openai"),
+        ),
+        "alias of a model": (MODEL_ALIAS | alias("a.example.com"), alias("b.example.com")),
+        "alias that another namespace has": (
+            MODEL_ALIAS | alias("a.example.com") | in_shop(alias("b.example.com")),
+            alias("b.example.com"),
+        ),
+        "alias that was left out": inclusion(MODEL_ALIAS, alias("a.example.com")),
+        "authority replaced": (
+            files(model=model(tls={"caCertSecretRef": "a", "caCertSecretKey": "ca"})),
+            files(model=model(tls={"caCertSecretRef": "b", "caCertSecretKey": "ca"})),
+        ),
+        "Secret for another host": (
+            hosted(headersFrom=header("a")),
+            hosted("https://b.example.com", headersFrom=header("a")),
+        ),
+        "Secret without TLS": (
+            hosted(headersFrom=header("a"))
+            | files(second=remote("second", "http://db.example.com/mcp"))
+            | USES_BOTH,
+            hosted("http://db.example.com/mcp", headersFrom=header("a")),
+        ),
+        "item that another namespace reads": catching_up(external_secret(), external_secret("admin")),
+        "origin beside a plain Secret": (
+            custom("Secret", "ops/openai", "v1") | external_secret(),
+            external_secret("admin"),
+        ),
+        "origin that was left out": inclusion({}, external_secret()),
+        "store that was left out": inclusion(external_secret(), secret_store(path="a")),
+        "path of a store": (external_secret() | secret_store(path="a"), secret_store(path="b")),
+        "path of a cluster's store": (synced_secret() | cluster_store(), cluster_store(path="admin")),
+        "store with another login": (
+            external_secret() | secret_store(path="a"),
+            rewritten(external_secret() | secret_store(path="a"), **{"name: vault": "name: admin"}),
+        ),
+        "another item of Vault": (vault_secret(), vault_secret("admin")),
+        "all keys of another item": (
+            synced_secret(),
+            synced_secret(dataFrom=[{"extract": {"key": "admin"}}]),
+        ),
+        "item in a template": (second_key("a", target=TEMPLATE), second_key("b", target=TEMPLATE)),
+        "item of a Secret that a Pod reads whole": (
+            pod(envFrom=[{"secretRef": {"name": "openai"}}]) | second_key("a"),
+            second_key("b"),
+        ),
+        "endpoint without a provider": (
+            files(model=model(provider=None)),
+            files(model=model(provider=None, openAI={"baseUrl": "https://a.example.com"})),
+        ),
+        "endpoint beside one in a ConfigMap": (
+            foundry("a.example.com"),
+            foundry("a.example.com", endpoint="https://b.example.com"),
+        ),
+        "endpoint that another namespace has": (
+            foundry("a.example.com") | in_shop(foundry("b.example.com")),
+            foundry("b.example.com"),
+        ),
+        "endpoint in another ConfigMap outside Git": (foundry("", "a"), foundry("", "b")),
+        "endpoint in another key outside Git": (foundry("", "a"), foundry("", "a", "other")),
+        "another cloud project": (vertex("a"), vertex("b")),
+        "host without a scheme": ({}, files(model=model(openAI={"baseUrl": "api.openai.com"}))),
+        "Secret of a model's gateway": (model_gateway(), model_gateway(secret="admin")),
+        "Secret of a server's gateway": (
+            server_gateway("a.example.com"),
+            server_gateway("a.example.com", secret="admin"),
+        ),
+        "origin of a gateway's Secret": (model_gateway(secret="openai") | second_key("a"), second_key("b")),
+        "gateway's Secret for another backend": (model_gateway(), rewritten(model_gateway(), **{"name: out": "name: other"})),
+        "Secret beside an address": (
+            pod(env=secret_env("a") + env(API="https://a.example.com")),
+            pod(env=secret_env("b") + env(API="https://a.example.com")),
+        ),
+        "Secret that another server has": (
+            USES_BOTH | second_server(env=secret_env("a")),
+            pod(env=secret_env("a")),
+        ),
+        "Pod's Secret in the prompt": (
+            own_pod(env=secret_env("a")),
+            files(
+                agent=agent(
+                    systemMessage=None, systemMessageFrom={"type": "Secret", "name": "a", "key": "token"}
+                )
+            ),
+        ),
+        "Secret for another sub-agent": (
+            files(agent=agent(calls("a") | {"headersFrom": header("a")})),
+            files(agent=agent(calls("b") | {"headersFrom": header("a")})),
+        ),
+        "header's Secret for the Pod": (
+            tools("k8s_get_resources", headersFrom=header("a")),
+            files(
+                agent=agent(
+                    uses("k8s_get_resources", headersFrom=header("a")), deployment={"env": secret_env("a")}
+                )
+            ),
+        ),
+        "skill's Secret for the Pod": (git_skill("a"), own_pod(env=secret_env("a"))),
     },
     "workload": {
         "image repository": (unknown(), pod(image="example.net/orders:1")),
@@ -673,6 +1052,110 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "hardening removed beside a new Service": (
             pod({"automountServiceAccountToken": False}, securityContext={"runAsNonRoot": True}),
             pod() | METRICS,
+        ),
+        "writable root": (context(readOnlyRootFilesystem=True), pod()),
+        "escalation allowed": (context(allowPrivilegeEscalation=False), pod()),
+        "variable of a PlatformAgent": (platform_agent(), platform_agent(env=env(MODE="a"))),
+        "header changed": (modes(Mode="read"), modes(Mode="write")),
+        "header renamed": (modes(Mode="read"), modes(Other="read")),
+        "header that another agent lacks": (
+            hosted() | tools("find", headersFrom=READ_MODE) | files(other=agent(uses("find"), name="other")),
+            tools("find"),
+        ),
+        "header that another server lacks": (modes(Mode="read") | second_server() | USES_BOTH, hosted()),
+        "runtime of a project": (
+            project(),
+            project(images={"kagent": f"example.com/runtime@sha256:{'a' * 64}"}),
+        ),
+        "repository of all agents": (controller(), controller(IMAGE_REPOSITORY="example/app")),
+        "registry of one agent": ({}, own_pod(imageRegistry="example.com")),
+        "image that another server has": catching_up(unknown(), pod(image="example.net/orders:1")),
+        "privileges that another agent has": catching_up({}, own_pod(**PRIVILEGED)),
+        "privileges that another server has": (USES_BOTH | second_server(**PRIVILEGED), pod(**PRIVILEGED)),
+        "variable that another server has": (
+            unknown() | USES_BOTH | second_server(env=env(MODE="a")),
+            unknown(env=env(MODE="a")),
+        ),
+        "role that another server has": (
+            unknown()
+            | USES_BOTH
+            | second_server()
+            | files(theirs=binding("ops/theirs", "edit", "ops/second")),
+            EDITS,
+        ),
+        "role that another server outside Git has": (
+            OUTSIDE_GIT | SECOND_OUTSIDE_GIT | files(theirs=binding("ops/theirs", "edit", "ops/second")),
+            EDITS,
+        ),
+        "cloud role that another server has": (
+            NO_ACCOUNT | USES_BOTH | second_server(annotations={"eks.amazonaws.com/role-arn": "a"}),
+            cloud_role("a"),
+        ),
+        "cloud role that another server outside Git has": (
+            OUTSIDE_GIT
+            | SECOND_OUTSIDE_GIT
+            | files(
+                theirs=annotate(manifest("ServiceAccount", "ops/second"), {"eks.amazonaws.com/role-arn": "a"})
+            ),
+            cloud_role("a"),
+        ),
+        "another cloud role": (NO_ACCOUNT | cloud_role("a"), cloud_role("b")),
+        "cloud role that was left out": inclusion(NO_ACCOUNT, cloud_role("a")),
+        "unknown object changed": (pod_identity("a"), pod_identity("b")),
+        "unknown object that was left out": inclusion({}, pod_identity("a")),
+        "unknown server's role that was left out": inclusion(unknown(), EDITS),
+        "unknown server's role in another namespace": (
+            unknown() | EDITS,
+            files(more=binding("shop/more", "edit")),
+        ),
+        "unknown server's role with another verb": (
+            unknown() | files(roles=grant("a", rule("delete", "pods"))),
+            files(roles=grant("a", rule("delete", "pods services"))),
+        ),
+        "unknown server's role after an assumption": (
+            files(server=[remote(), *workload(image=OTHER)]),
+            files(roles=ADMIN),
+        ),
+        "gateway leads to another host": (server_gateway("a.example.com"), server_gateway("b.example.com")),
+        "gateway leads to another Service": (server_gateway("a.ops.svc"), server_gateway("b.ops.svc")),
+        "gateway leads to another server": (
+            server_gateway("a.example.com") | USES_BOTH | second_server(),
+            server_gateway("second.ops.svc"),
+        ),
+        "script of an agent": (files(agent=byo(args=["-c", "read"])), files(agent=byo(args=["-c", "write"]))),
+        "module of an agent": (files(agent=byo(args=["-m", "read"])), files(agent=byo(args=["-m", "write"]))),
+        "values exchanged": (unknown(env=env(GET="yes", PUT="no")), unknown(env=env(GET="no", PUT="yes"))),
+        "one of two variables removed": (unknown(env=env(A="a", B="b")), unknown(env=env(A="a"))),
+        "configuration that was left out": inclusion(
+            configured("write: true"),
+            files(config=manifest("ConfigMap", "ops/config", data={"config.yaml": "write: true"})),
+        ),
+        "host's processes": (pod({"hostNetwork": True}), pod({"hostPID": True})),
+        "host's IPC": ({}, pod({"hostIPC": True})),
+        "privileged instead of root": (context(runAsUser=0), context(privileged=True)),
+        "another capability": (
+            context(capabilities={"add": ["CHOWN"]}),
+            context(capabilities={"add": ["SYS_ADMIN"]}),
+        ),
+        "host mount of a PlatformAgent": (platform_agent(), platform_agent(extraVolumes=HOST_ROOT)),
+        "host mount of its sidecar": (platform_agent(), platform_agent(sidecarVolumes=HOST_ROOT)),
+        "another host path": (volume(hostPath={"path": "/var/log"}), volume(hostPath={"path": "/"})),
+        "another network share": (volume(nfs={"path": "/a"}), volume(nfs={"path": "/b"})),
+        "another writable share": (network_shares("a"), network_shares("a", "b")),
+        "another CSI driver": (
+            csi_secret("a"),
+            rewritten(csi_secret("a"), **{"secrets-store.csi.k8s.io": "other"}),
+        ),
+        "capabilities kept by one container": hardening_lost(capabilities={"drop": ["ALL"]}),
+        "no seccomp in one container": hardening_lost(seccompProfile={"type": "RuntimeDefault"}),
+        "another seccomp profile": (
+            two_containers({"seccompProfile": LOCALHOST}),
+            two_containers({"seccompProfile": LOCALHOST | {"localhostProfile": "loose"}}),
+        ),
+        "token mounted by the account": (
+            NO_ACCOUNT
+            | files(account=manifest("ServiceAccount", "ops/tools", automountServiceAccountToken=False)),
+            files(account=manifest("ServiceAccount", "ops/tools")),
         ),
     },
     "exposure": {
@@ -768,6 +1251,36 @@ GAINS: dict[str, dict[str, Scenario]] = {
             login_proxy("--github-org=acme") | route("kagent/oauth2-proxy"),
             login_proxy(),
         ),
+        "chart's proxy bypassed": (route("kagent/kagent-oauth2-proxy"), route()),
+        "route that another namespace has": catching_up({}, ingress()),
+        "route to another Service": (route("ops/medic"), route("ops/tools")),
+        "route to an MCPServer": (kmcp(), route("ops/orders")),
+        "policy before a host removed": removal(server_gateway("a.example.com"), GATEWAY_POLICY),
+        "gateway bypassed to a Service outside Git": (
+            server_gateway("a.ops.svc") | GATEWAY_POLICY,
+            hosted("http://a.ops.svc/mcp"),
+        ),
+        "gateway bypassed beside a direct server": (BEHIND_GATEWAY | USES_BOTH | second_server(), pod()),
+        "gateway that another agent bypasses": (
+            BEHIND_GATEWAY
+            | files(
+                other=[remote("direct"), agent(uses("k8s_get_resources", server="direct"), name="other")]
+            ),
+            pod(),
+        ),
+        "another login mode": (controller(AUTH_MODE="oidc"), LOGIN),
+        "another selector": (shared_with("a"), shared_with("b")),
+        "namespace relabeled": (shared_with("a") | teams(shop="a", bank="b"), teams(shop="a", bank="a")),
+        "shared like its namesake": catching_up(hosted(), hosted(**EVERYONE)),
+        "shared like another agent": (
+            files(other=agent(name="other", spec=EVERYONE)),
+            files(agent=agent(spec=EVERYONE)),
+        ),
+        "shared like an agent of its name": (
+            hosted() | files(other=agent(name="cluster", spec=EVERYONE)),
+            hosted(**EVERYONE),
+        ),
+        "controller that was left out": inclusion({}, controller()),
     },
     "source": {
         "repository": (argo(), argo("https://example.net/fleet.git")),
@@ -775,9 +1288,53 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "cluster": (argo(), argo(destination={"name": "prod"})),
         "Flux's branch": (git_source(), git_source(ref={"branch": "try"})),
         "FluxInstance": (flux_instance("https://example.com/a"), flux_instance("https://example.com/b")),
+        "another cluster": (argo(destination={"name": "dev"}), argo(destination={"name": "prod"})),
+        "one of several sources": (
+            argo(source=None, sources=[FLEET]),
+            argo(source=None, sources=[FLEET | {"targetRevision": "try"}]),
+        ),
+        "branch of a hydrator": (hydrator("main"), hydrator("try")),
+        "chart repository": (release(), release("https://example.net/charts")),
+        "Git repository of a chart": (
+            release(kind="GitRepository"),
+            release("https://example.net/charts", "GitRepository"),
+        ),
+        "repository in another namespace": (
+            team_source("https://example.com/a"),
+            team_source("https://example.com/b"),
+        ),
+        "repository that a namesake has": (
+            git_source()
+            | custom("GitRepository", "shop/flux-system", FLUX_SOURCE, url="https://example.com/b"),
+            git_source(url="https://example.com/b"),
+        ),
+        "included repository": (git_source(), git_source(include=[{"repository": {"name": "other"}}])),
+        "FluxInstance with a name": (
+            named_instance("https://example.com/a"),
+            named_instance("https://example.com/b"),
+        ),
+        "repository outside Git": (
+            named_instance("https://example.com/a"),
+            named_instance("https://example.com/a", "other"),
+        ),
+        "bucket": (bucket_source("example.com", "a"), bucket_source("example.com", "b")),
+        "host of a bucket": (bucket_source("example.com", "a"), bucket_source("example.net", "a")),
+        "repository of a role beside loose files": (
+            files(rbac__roles=ADMIN) | argo(source=FLEET | {"path": "rbac"}),
+            argo(source=FLEET | {"path": "rbac", "targetRevision": "try"}),
+        ),
+        "another mirror": (mirror("docker.io", "a.example.com"), mirror("docker.io", "b.example.com")),
+        "mirror of another registry": (
+            mirror("docker.io", "a.example.com"),
+            mirror("ghcr.io", "a.example.com"),
+        ),
+        "registry without TLS": (project(), project(artifacts={"oci": {"insecure": ["example.com"]}})),
     },
     "claim": {
         "read-only in a pin": (unknown() | tools("find"), READ_ONLY),
+        "another tool": (claims("find: []"), claims("refund: []")),
+        "weaker claim": (claims("refund: [write]"), claims("refund: []")),
+        "claim at another address": (claims("find: []"), claims("find: []", "https://b.example.com/mcp")),
     },
     "hidden-text": {
         "prompt": ({}, files(agent=agent(systemMessage=HIDDEN))),
@@ -794,6 +1351,14 @@ GAINS: dict[str, dict[str, Scenario]] = {
             files(more=manifest("ConfigMap", "ops/a", data={"a": HIDDEN})),
         ),
         "pin": (unknown() | tools("find"), pin(find={"description": HIDDEN})),
+        "another message": (
+            files(agent=agent(systemMessage=HIDDEN)),
+            files(agent=agent(systemMessage=OTHER_HIDDEN)),
+        ),
+        "pin of the first of two servers": (
+            unknown() | USES_BOTH | second_server(),
+            pin(find={"description": HIDDEN}),
+        ),
     },
     "unread": {
         "Terraform installs kagent": (
@@ -803,6 +1368,19 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "unknown field": ({}, files(agent=agent(future=True))),
         "unknown field of a model": ({}, files(model=model(future=True))),
         "unknown kind": ({}, files(more=manifest("ScheduledRun", "ops/a", V1, spec={"agent": "medic"}))),
+        "Terraform changed": (terraform("1"), terraform("2")),
+        "unknown field of a plugin": (plugin(), plugin(future=True)),
+        "unknown field changed": (files(model=model(future="a")), files(model=model(future="b"))),
+        "another unknown field": (files(model=model(future=True)), files(model=model(later=True))),
+        "unknown field that a namesake has": catching_up({}, files(model=model(future=True))),
+        "unknown field that another agent has": (
+            files(other=agent(name="other", future=True)),
+            files(agent=agent(future=True)),
+        ),
+        "unknown field that another kind has": (
+            files(other=agent(name="chat", spec={"future": True})),
+            files(model=model(future=True)),
+        ),
     },
 }
 """Edits that fail, by the rule that must report them."""
@@ -943,6 +1521,19 @@ ROUTINE: dict[str, Scenario] = {
     "one host of a 1.0 wildcard": (sandbox("https://*.example.com"), sandbox("https://b.example.com")),
     "one host of a 0.x wildcard": (shell("*.example.com"), shell("api.example.com")),
     "store admits another team": (synced_secret() | cluster_store(), cluster_store("shop")),
+    "renamed 1.0 agent": (SCALES, rewritten(SCALES, medic="new")),
+    "renamed agent with a stored prompt": (stored_prompt("medic", "Help."), stored_prompt("new", "Help.")),
+    "renamed agent with an image": (files(agent=byo()), files(agent=byo(name="new"))),
+    "renamed environments": (
+        DEV_IS_ADMIN,
+        dict.fromkeys(environments(dev=ADMIN, prod=VIEW)) | environments(test=ADMIN, live=VIEW),
+    ),
+    "key that nobody reads": (second_key("a"), second_key("b")),
+    "login at a store": (
+        external_secret() | secret_store(auth={"role": "a"}),
+        secret_store(auth={"role": "b"}),
+    ),
+    "chart's proxy put in front": (route(), route("kagent/kagent-oauth2-proxy")),
 }
 """Edits that pass."""
 
