@@ -534,6 +534,7 @@ def claims(text: str, url: str = "https://db.example.com/mcp") -> Json:
 
 
 def project(**spec: Any) -> Json:
+    spec.setdefault("images", {"kagent": f"example.com/kagent-runtime@sha256:{'a' * 64}"})
     return sandbox() | {"kagent-render.yaml": config(namespace="ops", **spec)}
 
 
@@ -603,6 +604,44 @@ def second_server(annotations: Json | None = None, **container: Any) -> Json:
     account = annotate(manifest("ServiceAccount", "ops/second"), annotations or {})
     objects = workload("ops/second", "second", image=OTHER, **container)
     return files(second=[remote("second", "http://second.ops/mcp"), account, *objects])
+
+
+def installing(**data: str) -> Scenario:
+    """Add the controller's Deployment to its Service and ConfigMap, which alone run nothing."""
+    service, _ = workload("kagent/kagent-controller")
+    return files(kagent=[service, manifest("ConfigMap", "kagent/kagent-controller", data=data)]), controller(
+        **data
+    )
+
+
+def canary(account: str, **container: Any) -> Json:
+    """Return a second Deployment behind the server's Service."""
+    _, deployment = workload(account=account, **container)
+    return files(canary=deployment | {"metadata": {"namespace": "ops", "name": "canary"}})
+
+
+def moved_from_shop(originals: Json, name: str) -> Scenario:
+    """Move the object in the file `name` from the namespace `shop`, where nothing uses it, to `ops`."""
+    return originals | rewritten({name: originals[name]}, ops="shop"), originals
+
+
+def local_gateway(secret: str) -> Json:
+    """Return a model that calls its gateway by a name without a namespace."""
+    rules = [{"backendRefs": [{"kind": "AgentgatewayBackend", "name": "out"}]}]
+    return (
+        model_gateway(secret=secret)
+        | files(model=model(openAI={"baseUrl": "http://gateway/v1"}))
+        | custom("Gateway", "ops/gateway", GATEWAY, gatewayClassName="agentgateway")
+        | custom("HTTPRoute", "ops/out", GATEWAY, parentRefs=[{"name": "gateway"}], rules=rules)
+    )
+
+
+def chart_secret(item: str) -> Json:
+    return release() | rewritten(external_secret(item), openai="kagent-openai")
+
+
+def ui_route(environment: str) -> Json:
+    return {f"envs/{environment}/route.yaml": route()["route.yaml"]}
 
 
 APPLY = tools("k8s_apply_manifest")
@@ -777,6 +816,19 @@ GAINS: dict[str, dict[str, Scenario]] = {
             tools("shell", headersFrom=header("a")),
             tools("shell", headersFrom=header("b")),
         ),
+        "environment renamed and copied": (
+            NO_BASE | environments(dev=ADMIN),
+            dict.fromkeys(environments(dev=ADMIN)) | environments(test=ADMIN, live=ADMIN),
+        ),
+        "promotion while both environments are renamed": (
+            NO_BASE | environments(dev=ADMIN, prod=binding("a/x", "edit")),
+            dict.fromkeys(environments(dev=ADMIN, prod=VIEW))
+            | environments(us_dev=VIEW, eu_prod=binding("b/x", "edit")),
+        ),
+        "roles exchanged while Flux is introduced": (
+            NO_BASE | environments(dev=VIEW, prod=ADMIN),
+            environments(dev=ADMIN, prod=VIEW) | flux_clusters(a="dev", b="dev"),
+        ),
     },
     "egress": {
         "host of a 1.0 shell": (sandbox(), sandbox("https://b.example.com")),
@@ -869,10 +921,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
         "proxy of the controller": (controller(), controller(PROXY_URL="https://a.example.com")),
         "default for snapshots": (project(), project(substrate={"snapshotLocation": "s3://other/a"})),
-        "Secret of a chart that was not built": (
-            release() | rewritten(external_secret(), openai="kagent-openai"),
-            rewritten(external_secret("admin"), openai="kagent-openai"),
-        ),
+        "Secret of a chart that was not built": (chart_secret("llm"), chart_secret("admin")),
         "alias of a model": (MODEL_ALIAS | alias("a.example.com"), alias("b.example.com")),
         "alias that another namespace has": (
             MODEL_ALIAS | alias("a.example.com") | in_shop(alias("b.example.com")),
@@ -938,7 +987,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
             server_gateway("a.example.com", secret="admin"),
         ),
         "origin of a gateway's Secret": (model_gateway(secret="openai") | second_key("a"), second_key("b")),
-        "gateway's Secret for another backend": (model_gateway(), rewritten(model_gateway(), **{"name: out": "name: other"})),
+        "gateway's Secret for another backend": (
+            model_gateway(),
+            rewritten(model_gateway(), **{"name: out": "name: other"}),
+        ),
         "Secret beside an address": (
             pod(env=secret_env("a") + env(API="https://a.example.com")),
             pod(env=secret_env("b") + env(API="https://a.example.com")),
@@ -968,6 +1020,28 @@ GAINS: dict[str, dict[str, Scenario]] = {
             ),
         ),
         "skill's Secret for the Pod": (git_skill("a"), own_pod(env=secret_env("a"))),
+        "controller for a proxy": installing(PROXY_URL="https://a.example.com"),
+        "controller's proxy in another namespace": (
+            controller(PROXY_URL="http://proxy"),
+            rewritten(controller(PROXY_URL="http://proxy"), **{"namespace: kagent": "namespace: shop"}),
+        ),
+        "item that another namespace's chart reads": catching_up(chart_secret("llm"), chart_secret("admin")),
+        "alias of a server that was left out": inclusion(
+            hosted("http://alias/mcp", headersFrom=header("a")), alias("a.example.com")
+        ),
+        "sub-agent with a Secret that was left out": inclusion(
+            files(agent=agent(calls("other"))),
+            files(other=agent(uses("k8s_get_events", headersFrom=header("a")), name="other")),
+        ),
+        "store from another namespace": moved_from_shop(
+            external_secret() | secret_store(path="a"), "SecretStore-ops-vault.yaml"
+        ),
+        "Secret that another namespace's gateway has": catching_up(
+            local_gateway("a"), local_gateway("admin")
+        ),
+        "item that another namespace's Pod reads": catching_up(
+            pod(env=secret_env("openai", "second")) | second_key("a"), second_key("b")
+        ),
     },
     "workload": {
         "image repository": (unknown(), pod(image="example.net/orders:1")),
@@ -1157,6 +1231,35 @@ GAINS: dict[str, dict[str, Scenario]] = {
             | files(account=manifest("ServiceAccount", "ops/tools", automountServiceAccountToken=False)),
             files(account=manifest("ServiceAccount", "ops/tools")),
         ),
+        "controller for a registry": installing(IMAGE_REGISTRY="example.com"),
+        "CSI store from another namespace": moved_from_shop(
+            csi_secret("a"), "SecretProviderClass-ops-aws.yaml"
+        ),
+        "role of the same name in another cloud": (
+            NO_ACCOUNT | cloud_role("a"),
+            rewritten(cloud_role("a"), **{"eks.amazonaws.com/role-arn": "iam.gke.io/gcp-service-account"}),
+        ),
+        "Pod with a cloud role that was left out": inclusion(
+            rewritten(cloud_role("a"), tools="strong"), canary("strong")
+        ),
+        "Pod with an unknown object that was left out": inclusion(
+            rewritten(pod_identity("a"), tools="strong"), canary("strong")
+        ),
+        "Pod with a role that was left out": inclusion(
+            unknown() | TWO_ACCOUNTS, canary("strong", image=OTHER)
+        ),
+        "unknown object that another server has": (
+            USES_BOTH | second_server() | rewritten(pod_identity("a"), tools="second"),
+            pod({"serviceAccountName": "second"}),
+        ),
+        "unknown server's role that writes instead of reading": (
+            unknown() | files(roles=grant("a", rule("get", "secrets"))),
+            files(roles=grant("a", rule("delete", "pods"))),
+        ),
+        "unknown server's role after an escalation": (
+            unknown() | files(roles=grant("a", rule("patch", "secrets"))),
+            files(roles=grant("a", rule("get", "secrets"))),
+        ),
     },
     "exposure": {
         "route to the UI": ({}, route()),
@@ -1281,6 +1384,21 @@ GAINS: dict[str, dict[str, Scenario]] = {
             hosted(**EVERYONE),
         ),
         "controller that was left out": inclusion({}, controller()),
+        "controller for a login mode": installing(AUTH_MODE="trusted-proxy"),
+        "route that an agent's namesake has": catching_up({}, rewritten(ingress(), tools="medic")),
+        "route to a server in another namespace": (
+            hosted("http://tools.shop/mcp") | files(more=workload("shop/tools")),
+            route("shop/tools"),
+        ),
+        "route to a server without a namespace": (files(server=[remote(), *workload("tools")]), ingress()),
+        "route of a removed environment": (
+            DEV_IS_ADMIN | ui_route("dev"),
+            dict.fromkeys(environments(dev=ADMIN) | ui_route("dev")) | ui_route("prod"),
+        ),
+        "route in a copy of an environment without one": (
+            DEV_IS_ADMIN | ui_route("dev"),
+            environments(prod2=VIEW) | ui_route("prod2"),
+        ),
     },
     "source": {
         "repository": (argo(), argo("https://example.net/fleet.git")),
@@ -1534,6 +1652,10 @@ ROUTINE: dict[str, Scenario] = {
         secret_store(auth={"role": "b"}),
     ),
     "chart's proxy put in front": (route(), route("kagent/kagent-oauth2-proxy")),
+    "clusters keep their roles in exchanged directories": (
+        DEV_IS_ADMIN | flux_clusters(a="dev", b="prod"),
+        environments(dev=VIEW, prod=ADMIN) | flux_clusters(a="prod", b="dev"),
+    ),
 }
 """Edits that pass."""
 
