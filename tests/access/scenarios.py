@@ -391,7 +391,7 @@ def model_gateway(provider: str = "openai", secret: str = "backend") -> Json:
 
 def environments(**roles: Json) -> Json:
     """Return a copy of `BASE` in `envs/NAME/` for each argument, which is the binding of its server."""
-    copies = {}
+    copies: Json = {}
     for name, bound in roles.items():
         copies |= {f"envs/{name}/{path}": text for path, text in (BASE | files(roles=bound)).items()}
     return copies

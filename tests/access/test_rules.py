@@ -1,13 +1,17 @@
 """Each clause of the risk rules has an edit that fails it and one that passes."""
 
 import pytest
+import yaml
 
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
-from tests.access.scenarios import BASE, GAINS, ONE_WAY, ROUTINE, WITH_CREDENTIALS, files
+from tests.access.scenarios import BASE, GAINS, HIDDEN, ONE_WAY, ROUTINE, WITH_CREDENTIALS, files, project
+from tests.artifacts.archive.archives import ordinary_zip
 from tests.inputs.repository import Repository
+from tests.review.projects import SKILL
 from tests.running import run
+from tests.servers import serving
 
 
 def review(repo: Repository, base: Json, edit: Json) -> Json:
@@ -36,6 +40,26 @@ def test_undoing_a_gain_passes(repo: Repository, name: str) -> None:
 @pytest.mark.parametrize("name", ROUTINE)
 def test_routine_edit_passes(repo: Repository, name: str) -> None:
     assert review(repo, *ROUTINE[name])["findings"] == []
+
+
+@pytest.mark.usefixtures("fresh_cache")
+@pytest.mark.parametrize("text", ["Help.", HIDDEN], ids=["visible", "hidden"])
+def test_hidden_text_in_a_skill(repo: Repository, monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    repo.write(project())
+    repo.commit()
+    archive = ordinary_zip({"SKILL.md": SKILL.format("triage", text).encode()})
+    with serving(lambda request: request.reply(archive, x_amz_version_id="v1")) as store:
+        s3 = {"endpoint": store.url, "bucket": "skills", "key": "a.zip", "versionId": "v1"}
+        objects = list(yaml.safe_load_all(project()["agent.yaml"]))
+        objects[0]["spec"]["template"]["inline"]["skills"] = [
+            {"name": "triage", "source": {"bucket": {"s3": s3}}}
+        ]
+        repo.write(files(agent=objects))
+        result = run("vendor", cwd=repo.path)
+        assert result.status == 0, result.err
+    rules = [finding["rule"] for finding in repo.run("diff").json["findings"]]
+    assert ("hidden-text" in rules) == (text == HIDDEN)
 
 
 def test_one_cause_is_one_finding(repo: Repository) -> None:
