@@ -78,7 +78,9 @@ def read_installation(environment: Environment) -> Installation:
         pod = read_pod(controller, controller.ref.namespace or "", environment)
         for container in pod.containers:
             settings += pod.list_settings(container)
-        config_maps += environment.graph.routes.list_configuration(controller)
+        for part in environment.graph.routes.list_configuration(controller):
+            if part not in environment.assumed or controller in environment.assumed:
+                config_maps.append(part)
     for config_map in config_maps:
         for key, text in as_mapping(config_map.value.get("data")).items():
             step = step_at(config_map, "data", key)

@@ -198,7 +198,7 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
 def _list_state_locations(holder: Document) -> Iterator[Grant]:
     # A snapshot holds a sandbox's memory, and the tools URL receives its messages to sub-agents.
     for at, text in walk_fields(holder.value):
-        if at[-1] in ("snapshotLocation", "toolsUrl") or at[-2:] == ("snapshotPolicy", "location"):
+        if at[-2:] in (("substrate", "snapshotLocation"), ("snapshotPolicy", "location"), ("tools", "url")):
             place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
             yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
 
@@ -286,7 +286,9 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
             # A version is a rotation, and a strategy only says how the value is decoded.
             fields = walk_fields(entry, ("",))
             item = sorted(
-                text for at, text in fields if not re.search("version|Strategy|Policy", str(at[-1]))
+                f"{at[-1]}={text}"
+                for at, text in fields
+                if not re.search("version|Strategy|Policy", str(at[-1]))
             )
             name = get_field(entry, "remoteRef", "key") or get_field(entry, "extract", "key") or "an item"
             text = f"comes from {name} in {store.get('name') or producer.ref.kind}"

@@ -881,6 +881,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "another authority": ({}, files(model=model(tls={"caCertSecretRef": "ca", "caCertSecretKey": "ca"}))),
         "the caller's token": (hosted(), hosted(tokenPassthrough=True)),
         "another item of a store": (external_secret(), external_secret("admin")),
+        "key and property exchanged": (
+            external_secret("a", property="b"),
+            external_secret("b", property="a"),
+        ),
+        "tools URL": (project(), project(tools={"url": "https://b.example.com"})),
         "another store": (external_secret(), external_secret(store="other")),
         "Secret for a server": ({}, pod(env=secret_env("openai", "key"))),
         "Secret for the agent's Pod": (
@@ -1297,6 +1302,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "proxy skips a login": (
             login_proxy() | route("kagent/oauth2-proxy"),
             login_proxy("--skip-auth-route=/api"),
+        ),
+        "login settings left out": (
+            dict(zip(("kagent.yaml", "login.yaml"), LOGIN["kagent.yaml"].rsplit("---", 1), strict=True))
+            | kustomization("kagent.yaml", "login.yaml"),
+            kustomization("kagent.yaml"),
         ),
         "kagent installed": ({}, controller()),
         "login mode": (LOGIN, controller(AUTH_MODE="unsecure")),

@@ -99,6 +99,12 @@ def test_agents_of_a_chart_are_reviewed(bare: Repository, server: ScriptedServer
     assert review("1.x", janitor=False, auth="none").status == 1
 
 
+def test_review_names_an_upgrade(bare: Repository, server: ScriptedServer) -> None:
+    bare.write(with_flux(server.url, "1.0.0", {}))
+    gate(bare, with_flux(server.url, "1.1.0", {}))
+    assert "kagent 1.0.0 → 1.1.0" in run("diff", cwd=bare.path).out
+
+
 def test_chart_from_a_registry(bare: Repository, packages: Path, tmp_path: Path) -> None:
     with serving_registry(tmp_path, tmp_path / "storage") as registry:
         url = f"oci://{registry.host}/charts"
