@@ -579,7 +579,12 @@ class Chat:
 
         from kagent_runtime import protocol
 
+        seen = list(self.pending)
         self._load_latest_task()
+        # Text such as "approve" names no call, so it must not answer one that the caller has not seen.
+        if isinstance(content, str) and self.pending and list(self.pending) != seen:
+            message, hint = "other tool calls are now waiting for approval", "read `pending`, then answer"
+            raise RequestError(message, hint, code="FAILED_PRECONDITION")
         if self._waiting is None and not isinstance(content, str):
             hint = "the calls were already approved or denied, or their task has ended"
             raise RequestError(

@@ -48,6 +48,7 @@ MAX_RESPONSE_BYTES: Final = 16 << 20
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
 """An MCP URL with this prefix stands for a Dedicated sub-agent. The rest is its path, such as `reviewer`."""
 _PLACEHOLDER: Final = re.compile(r"__KAGENT_ENV\[(KAGENT_CREDENTIAL_\w+)\]__")
+_RETRY_SECONDS: Final = 1
 _CONNECT_SECONDS: Final = 30.0
 _CALL_SECONDS: Final = 300.0
 _GATEWAY_OUTAGE_SECONDS: Final = 90.0
@@ -212,12 +213,18 @@ class _Server:
     async def _refresh(self, turn: Turn) -> None:
         """List the server's tools. If the open or saved session fails to answer, try a new one."""
         saved = self._read_saved_session(turn)
-        if saved or (self._session is not None and self._session.is_open):
+        # A session with state is worth a second try, since one 503 does not mean that it is gone.
+        for delay in (0, _RETRY_SECONDS):
+            if not (saved or (self._session is not None and self._session.is_open)):
+                break
+            await asyncio.sleep(delay)
             session = await self._connect(saved)
             with contextlib.suppress(_UnavailableError):
                 self._offered = await session.list_tools()
                 return
-            session.close()
+            session.close(terminate=not saved)
+            if session.has_expired:
+                break
         self._offered = await (await self._connect()).list_tools()
 
     def _read_saved_session(self, turn: Turn) -> _SavedSession | None:

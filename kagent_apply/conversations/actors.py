@@ -167,6 +167,7 @@ class Actors:
         if not driver.prepare(revision, self._timeout):  # A reinstalled Substrate has no templates either.
             raise DriverUnavailableError("the agent's ActorTemplate is not ready", "send the message again")
         if old := _find_own_actor(driver, instance, member):
+            instance = self._store_member(instance, member)  # Stop here if an operation has begun.
             driver.delete(old, self._timeout)
         # Someone else's actor may have the old name. After a restore, any predictable name may be taken too.
         name = ActorName(

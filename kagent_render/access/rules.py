@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final, ParamSpec, TypeVar
+from typing import Final, ParamSpec, TypeVar, cast
 
 from kagent_render.access.entrances import list_entrances, read_guards, read_installation
 from kagent_render.access.environments import Environment, read_destination
@@ -70,7 +70,8 @@ _RESTRICTIONS: Final = {
 
 def _shared(find: Callable[_P, Iterable[_T]]) -> Callable[_P, Sequence[_T]]:
     """Cache what a generator yields, because many agents share one model, server or Harness."""
-    return lru_cache(maxsize=256)(lambda *args, **kwargs: tuple(find(*args, **kwargs)))
+    cached = lru_cache(maxsize=256)(lambda *args, **kwargs: tuple(find(*args, **kwargs)))
+    return cast("Callable[_P, Sequence[_T]]", cached)
 
 
 # ability

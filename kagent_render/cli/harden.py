@@ -30,6 +30,9 @@ from kagent_render.review.model import JSON_VERSION
 from kagent_render.review.text import format_text
 from kagent_render.sources.edits import FileEdit, write_edits
 
+_NO_FIX = (
+    "No fix applies. The roles of servers outside the catalog are never edited; see `kagent-render show`."
+)
 _JSON_KEYS = ("name", "removes", "narrows", "breaks", "limits", "prune", "notes")
 
 
@@ -84,7 +87,7 @@ def command(
     elif fixes and not names:
         lines.append("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
     else:
-        lines.append("Nothing was written." if edits or skipped else "No fix applies.")
+        lines.append("Nothing was written." if edits or skipped else _NO_FIX)
 
     patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
     if options.format == "json":

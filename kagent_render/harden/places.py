@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from kagent_render.access.catalog import KAGENT_TOOLS
-from kagent_render.access.pods import step_at
+from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document

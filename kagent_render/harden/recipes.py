@@ -103,6 +103,7 @@ def _propose_read_only(access: Access, request: Request) -> Iterator[Proposal]:
         elif bindings:
             is_chart = find_values(access.environment.sources[bindings[0]], KAGENT_TOOLS)
             hint = _READ_ONLY_HINT if is_chart else "remove Secrets and write verbs from its roles"
+            hint += ", and bind `edit` by hand" if request.edit_in else ""
             note = "Reading nodes and most custom resources needs an additional role."
             # Older charts have no `extraObjects`, and yet older ones no `rbac.readOnly`.
             for values in (("rbac", "extraObjects"), ("rbac",), ()):

@@ -298,7 +298,7 @@ def test_progress_counts_bytes_and_names_last_pending_source() -> None:
         shares.append(share)
 
     progress = FetchProgress(5, record)
-    slow = GitSource("https://git.example.com/skills.git", "0" * 40)
+    slow = GitSource("https://git.example.com/skills.git", "a" * 40)
     for key in "abcd":
         progress.begin(S3Source("bucket", key, "1"))
     progress.begin(slow)
@@ -308,7 +308,7 @@ def test_progress_counts_bytes_and_names_last_pending_source() -> None:
         progress.end(S3Source("bucket", key, "1"))
     assert messages[-1] == (
         "Fetching artifacts: 4 of 5, 2.0 KiB, waiting for"
-        f" `https://git.example.com/skills.git` at `{'0' * 12}`"
+        f" `https://git.example.com/skills.git` at `{'a' * 12}`"
     )
     assert shares[-1] == 0.8
     progress.end(slow)

@@ -132,6 +132,14 @@ def test_waiting_task_survives_suspend_but_blocks_checkpoints(instance: str) -> 
     assert call("delete", instance).status == 0
 
 
+def test_text_cannot_approve_a_call_that_the_chat_has_not_seen(client: Client) -> None:
+    first, second = (client.start("incident-reviewer", request_id="shared") for _ in range(2))
+    list(first.stream("refund"))
+    with pytest.raises(RequestError):
+        list(second.stream("approve"))
+    assert second.pending == first.pending != []
+
+
 def test_reopened_chat_answers_the_waiting_call(client: Client) -> None:
     first = client.start("incident-reviewer", request_id="ticket")
     list(first.stream("refund"))
