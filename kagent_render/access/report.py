@@ -219,7 +219,7 @@ def describe_installation(
     environment: Environment, login_mode: str, profiles: Iterable[Profile]
 ) -> dict[str, Any]:
     """Return an entry of `installations`, with the shells and entrances of some `profiles`."""
-    services, shells = set(), []
+    services, shells = set[tuple[str, str]](), []
     for profile in profiles:
         services.update(profile.services, *map(list_services, profile.servers))
         if any(not tool.server and SANDBOXED_SHELL in tool.powers for tool in profile.tools):

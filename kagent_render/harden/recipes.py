@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from kagent_render.access.catalog import KAGENT_TOOLS, load_catalog
 from kagent_render.access.environments import Environment
 from kagent_render.access.evaluation import Access
-from kagent_render.access.grants import Step
-from kagent_render.access.pods import Container, Pod, step_at
+from kagent_render.access.pods import Container, Pod
 from kagent_render.access.powers import Account, list_direct_powers
 from kagent_render.access.profiles import Profile
 from kagent_render.access.rbac import ANY, EVERYTHING
+from kagent_render.access.steps import Step, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.harden.places import (
@@ -175,7 +175,7 @@ def _edit_bindings(
 
 def _propose_unused_tools(access: Access, _request: Request) -> Iterator[Proposal]:
     used: defaultdict[Document, set[str]] = defaultdict(set)
-    containers = {}
+    containers: dict[object, tuple[Pod, Container]] = {}
     for tool in (tool for profile in access.profiles for tool in profile.tools if not tool.is_bypass):
         for pod in tool.server.pods if tool.server else ():
             containers |= {(pod.document, found.field): (pod, found) for found in pod.containers}
