@@ -92,6 +92,8 @@ def test_property_fails_without_the_output_rule(
     # The inventory would also notice the links, and the manifests that lost their project.
     monkeypatch.setattr("kagent_render.review.diff.find_unreviewed", lambda *_: [])
     monkeypatch.setattr("kagent_render.pipeline.inventory.infer_projects", lambda *_: [])
+    # The risk rules stop some of these as well, and would hide that the other rule is missing.
+    monkeypatch.setattr("kagent_render.access.findings.RULES", {})
     assert smuggled_grants(workspaces["ateapi/v1"], BYPASSES[bypass])
 
 
@@ -153,7 +155,7 @@ def test_prompt_edits_are_accepted(project: tuple[Path, str]) -> None:
     ("rule", "result", "base", "edit"),
     [
         (
-            "sources.kinds.is_cluster_independent",
+            "sources.kinds._is_cluster_independent",
             True,
             "chart that reads the cluster",
             "put objects in value",
@@ -171,4 +173,6 @@ def test_property_fails_without_a_rule(
     edit: str,
 ) -> None:
     monkeypatch.setattr(f"kagent_render.{rule}", lambda *_: result)
+    # The risk rules stop some of these as well, and would hide that the other rule is missing.
+    monkeypatch.setattr("kagent_render.access.findings.RULES", {})
     assert smuggled_to_controller(project, base, [edit])
