@@ -6,7 +6,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.decoding import decode_documents
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 ZEROS = "0" * 64
 IMAGE = f"registry.example.com/agent-runtime@sha256:{ZEROS}"
@@ -33,7 +33,7 @@ def documents(*texts: str) -> list[Document]:
     ]
 
 
-def inventory(*texts: str) -> Inventory:
+def inventory(*texts: str) -> ObjectIndex:
     """Decode manifests and assert that they are valid."""
     decoded, diagnostics = decode_documents(documents(*texts))
     assert not [diagnostic for diagnostic in diagnostics if diagnostic.is_error], diagnostics

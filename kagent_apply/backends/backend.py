@@ -39,7 +39,7 @@ class Endpoint:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Diagnosis:
     """One result of a check. `hint` says how to fix a failure, or how to make a skipped check possible."""
 
     outcome: Literal["ok", "failed", "skipped"]
@@ -47,7 +47,7 @@ class Finding:
     hint: str | None = None
 
 
-Findings = Iterator[Finding]
+Diagnoses = Iterator[Diagnosis]
 
 
 ListPools = Callable[[], Sequence[Mapping[str, Any]]]
@@ -122,6 +122,6 @@ class Backend(Protocol):
         self,
         revisions: Mapping[str, PreparedRevision],  # noqa: ARG002
         list_pools: ListPools,  # noqa: ARG002
-    ) -> Mapping[str, Findings]:
+    ) -> Mapping[str, Diagnoses]:
         """Return extra checks by name. Each runs when it is iterated, and may raise ApplyError."""
         return {}

@@ -15,7 +15,7 @@ from typing import Final
 
 from cryptography import x509
 
-from kagent_apply.backends.backend import DriverContext, Finding, Findings
+from kagent_apply.backends.backend import Diagnoses, Diagnosis, DriverContext
 from kagent_apply.backends.driver import RevisionCheck
 from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller import client as kubernetes
@@ -41,7 +41,7 @@ _MIN_FREE_BYTES: Final = 1 << 20
 _WORKER_POOLS: Final = kubernetes.Resource("ate.dev", "workerpools", ("v1", "v1alpha1"))
 
 
-def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Finding]]:
+def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Diagnosis]]:
     """Run each check that applies to `settings`, and yield its findings with the name of the check.
 
     `directory` is the server's state directory. Checks write only to a temporary directory.
@@ -54,7 +54,7 @@ def run_checks(settings: Settings, directory: Path) -> Iterator[tuple[str, Findi
                     yield from ((name, finding) for finding in findings)
             except ConfigError as error:
                 for problem in getattr(error, "problems", [error]):
-                    yield name, Finding("failed", problem.message, problem.hint)
+                    yield name, Diagnosis("failed", problem.message, problem.hint)
 
 
 class _Doctor:
@@ -65,7 +65,7 @@ class _Doctor:
         self._revisions: dict[str, PreparedRevision] = {}
         self._backend = select_backend(settings)
 
-    def list_checks(self) -> Iterator[tuple[str, Findings]]:
+    def list_checks(self) -> Iterator[tuple[str, Diagnoses]]:
         """Yield the checks with their names. Each check runs when its findings are iterated."""
         yield from {
             "state": self.check_state(),
@@ -81,18 +81,18 @@ class _Doctor:
             self._revisions, lambda: self._open_cluster(()).list(_WORKER_POOLS) or ()
         ).items()
 
-    def check_state(self) -> Findings:
+    def check_state(self) -> Diagnoses:
         _require_writable(self._directory, "--state")
-        yield Finding("ok", f"`{self._directory}` is writable")
+        yield Diagnosis("ok", f"`{self._directory}` is writable")
 
-    def check_store(self) -> Findings:
+    def check_store(self) -> Diagnoses:
         url = store_url(self._settings, self._directory)
         if url.startswith("sqlite:"):
             _require_writable(Path(url.removeprefix("sqlite:///")), "--store")
         check_store(url, self._scratch)
-        yield Finding("ok", "the database can be opened and migrated")
+        yield Diagnosis("ok", "the database can be opened and migrated")
 
-    def check_certificates(self) -> Findings:
+    def check_certificates(self) -> Diagnoses:
         if tls := ServerTls.from_settings(self._settings):
             tls.ssl_context()
         for path in filter(None, (self._settings.tls_cert, self._settings.substrate_cert)):
@@ -101,11 +101,11 @@ class _Doctor:
             except ValueError:
                 raise ConfigError(f"`{path}` has no certificate", "use a PEM file") from None
             if expiry < datetime.now(UTC):
-                yield Finding("failed", f"`{path}` expired on {expiry:%Y-%m-%d}", "renew the certificate")
+                yield Diagnosis("failed", f"`{path}` expired on {expiry:%Y-%m-%d}", "renew the certificate")
             else:
-                yield Finding("ok", f"`{path}` is valid until {expiry:%Y-%m-%d}")
+                yield Diagnosis("ok", f"`{path}` is valid until {expiry:%Y-%m-%d}")
 
-    def check_access(self) -> Findings:
+    def check_access(self) -> Diagnoses:
         settings = self._settings
         open_access_control(settings.model_copy(update={"audit": None, "oidc_issuer": ""}), lambda _: None)
         if settings.audit and settings.audit.exists():
@@ -113,18 +113,18 @@ class _Doctor:
         elif settings.audit:
             _require_writable(settings.audit, "--audit")
         callers = "callers must authenticate" if settings.authenticated else "only local callers are accepted"
-        yield Finding("ok", callers)
+        yield Diagnosis("ok", callers)
 
-    def check_issuer(self) -> Findings:
+    def check_issuer(self) -> Diagnoses:
         warnings = ["the OIDC issuer did not answer"]
         try:
             open_issuer(self._settings, warnings.append, time.monotonic).find_key(None)
         except AuthenticationUnavailableError:
             hint = "check `--oidc-issuer` and `--oidc-ca`, or pass the issuer's keys with `--oidc-jwks`"
             raise ConfigError(warnings[-1], hint) from None
-        yield Finding("ok", "the issuer's signing keys are available")
+        yield Diagnosis("ok", "the issuer's signing keys are available")
 
-    def check_permissions(self) -> Findings:
+    def check_permissions(self) -> Diagnoses:
         api, writes = self._open_cluster(self._settings.namespaces), self._settings.cluster_writes
         lists = kubernetes.REVISIONS, kubernetes.PREPARED_TEMPLATES, kubernetes.ACTOR_TEMPLATES
         needed = [("list", resource, "") for resource in lists]
@@ -142,9 +142,9 @@ class _Doctor:
         ]
         if denied:
             raise ConfigError(f"the Kubernetes account may not {', '.join(denied)}", kubernetes.RBAC_HINT)
-        yield Finding("ok", "the Kubernetes account has the required permissions")
+        yield Diagnosis("ok", "the Kubernetes account has the required permissions")
 
-    def check_agents(self) -> Findings:
+    def check_agents(self) -> Diagnoses:
         settings = self._settings
         source: RevisionSource
         if settings.cluster:
@@ -158,34 +158,34 @@ class _Doctor:
             snapshot = source.poll(CommitSnapshot("", {}))
         except RefError as error:
             raise ConfigError(str(error), error.hint or (None if settings.cluster else hint)) from None
-        yield from (Finding("failed", problem, hint) for problem in snapshot.listing_problems)
+        yield from (Diagnosis("failed", problem, hint) for problem in snapshot.listing_problems)
         names = shorten_names(["/".join(astuple(agent)) for agent in snapshot.pairs])
         for name, entry in zip(names, snapshot.pairs.values(), strict=True):
             if isinstance(source, ClusterSource) and (cause := source.skill_errors.get(entry.agent)):
-                yield Finding(
+                yield Diagnosis(
                     "failed",
                     f"`{name}`: cannot load a skill: {cause}",
                     "give the server access to the skill's source",
                 )
             elif entry.problem:
-                yield Finding("failed", f"`{name}`: {entry.problem}")
+                yield Diagnosis("failed", f"`{name}`: {entry.problem}")
             if entry.candidate:
                 self._revisions[name] = entry.candidate.revision
         if not self._revisions:
             raise ConfigError(f"{source.name} has no agent to serve", hint)
-        yield Finding("ok", f"{source.name} has {plural(len(self._revisions), 'agent')}")
+        yield Diagnosis("ok", f"{source.name} has {plural(len(self._revisions), 'agent')}")
 
-    def check_backend(self) -> Findings:
+    def check_backend(self) -> Diagnoses:
         with closing(self._backend.open_driver(DriverContext(self._scratch / "backend"))) as driver:
             driver.ping(_TIMEOUT_SECONDS)
-            yield Finding("ok", self._backend.health_message)
+            yield Diagnosis("ok", self._backend.health_message)
             for name, revision in self._revisions.items():
                 try:
                     self._backend.check_target(revision.target)
                     if isinstance(driver, RevisionCheck):
                         driver.check(revision)
                 except DriverError as error:
-                    yield Finding("failed", f"`{name}`: {error.message}", error.hint)
+                    yield Diagnosis("failed", f"`{name}`: {error.message}", error.hint)
 
     def _open_cluster(self, namespaces: Sequence[str]) -> kubernetes.Kubernetes:
         configuration = kubernetes.load_configuration(self._settings.kubeconfig, os.environ)

@@ -51,7 +51,7 @@ class ToolGroup(BaseModel, extra="forbid"):
     """An option's default value, with which the tools are harmless."""
 
 
-class Requirement(BaseModel, extra="forbid"):
+class RequiredRequest(BaseModel, extra="forbid"):
     """A request without which some tools fail. `harden` takes any other tool to need one of its writes."""
 
     tools: str
@@ -73,7 +73,7 @@ class Entry(BaseModel, extra="forbid"):
     versions: list[str]
     """The versions that the entry was checked against. A later one may have more tools."""
     toolsets: dict[str, list[ToolGroup]]
-    requirements: tuple[Requirement, ...] = ()
+    requirements: tuple[RequiredRequest, ...] = ()
     toolsets_option: str = ""
     """The option that selects among `toolsets`."""
     scope_options: str = ""

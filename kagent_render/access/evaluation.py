@@ -10,7 +10,7 @@ from kagent_render.access.entrances import Installation
 from kagent_render.access.environments import Environment, find_environments
 from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
-from kagent_render.access.profiles import Profile, Profiler, ProjectSettings, Runtime
+from kagent_render.access.profiles import HarnessRuntime, Profile, Profiler, ProjectSettings
 from kagent_render.access.rules import RULES
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED
 from kagent_render.common.formats.document import Document
@@ -144,7 +144,7 @@ def _add_compiled(project: ProjectSettings, root: Root, preparation: Preparation
             # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
             is_ours = pair.record.runtime_name == "kagent-runtime"
             is_ours &= harness.is_v1 or harness.variant is not Variant.KAGENT
-            project.runtimes[harness.namespace, harness.name] = Runtime(
+            project.runtimes[harness.namespace, harness.name] = HarnessRuntime(
                 effective_image(harness, preparation.policy), is_ours
             )
         texts = project.skill_texts.setdefault((pair.pair.namespace, pair.pair.template), [])

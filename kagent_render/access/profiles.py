@@ -104,7 +104,7 @@ class Connection(NamedTuple):
         return frozenset(login)
 
 
-class Runtime(NamedTuple):
+class HarnessRuntime(NamedTuple):
     """What the compiler knows about a Harness that kagent-apply runs, in place of kagent's controller."""
 
     image: str
@@ -122,7 +122,7 @@ class ProjectSettings:
 
     config: Document | None = None
     pins: Mapping[NamespacedName, ToolPin | None] = field(default_factory=dict)
-    runtimes: dict[NamespacedName, Runtime] = field(default_factory=dict)
+    runtimes: dict[NamespacedName, HarnessRuntime] = field(default_factory=dict)
     skill_texts: dict[NamespacedName, list[str]] = field(default_factory=dict)
 
 

@@ -29,7 +29,7 @@ from kagent_render.manifests.hub import GitSource, Origin
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
-from kagent_render.sources.git.access import Access, read_user_settings
+from kagent_render.sources.git.access import GitConnection, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, ObjectError
 from kagent_render.sources.git.fetch import Clone
 from kagent_render.sources.git.local import Objects, open_objects
@@ -67,7 +67,7 @@ class GitFetcher:
         try:
             if not is_object_id(origin.commit):
                 raise GitFetchError("`commit` is not a full commit ID")
-            access = Access(origin.url, self._user_settings())
+            access = GitConnection(origin.url, self._user_settings())
             with tempfile.TemporaryDirectory(prefix="kagent-git-") as directory:
                 clone = Clone(Path(directory), origin.commit, access, context)
                 return _fetch_package(clone, paths, context.limits)

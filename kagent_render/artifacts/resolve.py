@@ -11,7 +11,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import OciSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.sources.git.access import Access, is_http_url, read_user_settings
+from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError
 from kagent_render.sources.git.fetch import list_refs
 from kagent_render.sources.git.objects import expand_ref
@@ -47,7 +47,7 @@ class PinResolver:
         except ValueError as error:
             raise ArtifactError(Reason.INVALID_SPEC, str(error), "use a name such as `main`") from None
         try:
-            refs = list_refs(Access(url, read_user_settings()), names, FetchContext())
+            refs = list_refs(GitConnection(url, read_user_settings()), names, FetchContext())
         except GitFetchError as error:
             message = f"cannot list the refs of `{redact_url(url)}`: {error.message}"
             raise ArtifactError(error.reason, message, error.hint) from None

@@ -32,7 +32,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.graph.dependencies import Dependency
 from kagent_render.graph.diagram import SHAPES, Diagram, draw_svg, format_dot, format_mermaid
 from kagent_render.graph.impact import Way, find_impact, list_chains, match
-from kagent_render.graph.overview import Member, Overview
+from kagent_render.graph.overview import MemberOverview, Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
@@ -149,7 +149,7 @@ def _format_agents(project: Selection, overviews: list[Overview], style: Style, 
             yield from _format_member(overview, overview.members[0], style, brief)
 
 
-def _format_member(overview: Overview, member: Member, style: Style, brief: bool) -> Iterator[str]:
+def _format_member(overview: Overview, member: MemberOverview, style: Style, brief: bool) -> Iterator[str]:
     """Yield a member's dependencies, and then the tree of its sub-agents or plugins."""
     children = [child for child in overview.members[1:] if child.facts.get("parent", "") == member.path]
     for top in () if brief else _list_rows(overview, member):
@@ -170,7 +170,7 @@ def _format_member(overview: Overview, member: Member, style: Style, brief: bool
         yield from (indent + line for line in _format_member(overview, child, style, brief))
 
 
-def _list_rows(overview: Overview, member: Member) -> Iterator[Dependency]:
+def _list_rows(overview: Overview, member: MemberOverview) -> Iterator[Dependency]:
     if overview.harness.name and not member.path:
         yield overview.harness
     if runtime := overview.runtimes.get(member.path):
@@ -201,7 +201,7 @@ def _describe_agents(groups: Iterable[list[Overview]]) -> dict[str, Any]:
         entry: dict[str, Any] = {"namespace": owner.namespace, "problem": overview.problem or None}
         if isinstance(owner, PairRef):
             facts = {"name": harness.name, "variant": next(iter(harness.details), None)}
-            entry |= {"template": owner.template, "harness": Member("", [harness], facts).to_json()}
+            entry |= {"template": owner.template, "harness": MemberOverview("", [harness], facts).to_json()}
             pairs.append({**entry, "agents": members, "runtimes": list(overview.runtimes.values())})
         else:
             platform_agents.append({**entry, **members[0], "plugins": members[1:]})

@@ -62,14 +62,14 @@ def command(
     options = CliOptions(path, offline=offline, verbose=True)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
     if allow_shell:
-        migration.findings = [
-            finding for finding in migration.findings if not is_shell_warning(finding.diagnostic)
+        migration.problems = [
+            problem for problem in migration.problems if not is_shell_warning(problem.diagnostic)
         ]
     if dry_run:
         for edit in migration.edits:
             click.echo("".join(hide_credentials(edit.diff())), nl=False)
-    _print_findings(migration, options)
-    errors = [finding for finding in migration.findings if finding.diagnostic.is_error]
+    _print_problems(migration, options)
+    errors = [problem for problem in migration.problems if problem.diagnostic.is_error]
     if not migration.edits:
         if errors:
             can_skip = not keep_going and any(error.source for error in errors)
@@ -81,9 +81,9 @@ def command(
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
         return
     warnings = [
-        finding.diagnostic
-        for finding in migration.findings
-        if finding.diagnostic.severity is Severity.WARNING
+        problem.diagnostic
+        for problem in migration.problems
+        if problem.diagnostic.severity is Severity.WARNING
     ]
     losses = [warning for warning in warnings if warning.reason is Reason.MIGRATION_LOSSY]
     if losses and not allow_lossy:
@@ -115,17 +115,19 @@ def hide_credentials(lines: Iterable[str]) -> Iterator[str]:
         yield redact_credentials(shown, "(not shown)")
 
 
-def _print_findings(migration: Migration, options: CliOptions) -> None:
-    roots = {finding.root.directory: finding.root for finding in migration.findings}
+def _print_problems(migration: Migration, options: CliOptions) -> None:
+    roots = {problem.root.directory: problem.root for problem in migration.problems}
     for directory, root in roots.items():
         diagnostics = [
-            finding.diagnostic for finding in migration.findings if finding.root.directory == directory
+            problem.diagnostic for problem in migration.problems if problem.root.directory == directory
         ]
         # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
         unique = {}
-        for problem in diagnostics:
-            is_shared = (problem.is_error and problem.object) or is_shell_warning(problem)
-            unique[problem.message, None if is_shared else (problem.source, problem.field)] = problem
+        for diagnostic in diagnostics:
+            is_shared = (diagnostic.is_error and diagnostic.object) or is_shell_warning(diagnostic)
+            unique[diagnostic.message, None if is_shared else (diagnostic.source, diagnostic.field)] = (
+                diagnostic
+            )
         report = ProjectReport(root, list(unique.values()))
         print_project_heading(report, options, named=len(roots) > 1)
         print_diagnostics(report, options)
@@ -145,9 +147,9 @@ def _print_summary(migration: Migration, *, dry_run: bool) -> None:
             f"left {plural(len(migration.remaining), 'agent')} on kagent 0.x, for the reasons above:"
         )
         errors = {
-            finding.source: finding.diagnostic
-            for finding in reversed(migration.findings)
-            if finding.diagnostic.is_error
+            problem.source: problem.diagnostic
+            for problem in reversed(migration.problems)
+            if problem.diagnostic.is_error
         }
         for agent in migration.remaining:
             reason = errors[agent].reason if agent in errors else Reason.AGENT_NOT_COMPILED

@@ -97,10 +97,10 @@ def _format_findings(reports: Sequence[ProjectReport], summaries: Sequence[str],
     for report in reports:
         for diagnostic in visible_diagnostics(report, options):
             if (source := diagnostic.source) is None or source.path.startswith("<"):
-                findings.append(ci.Finding(diagnostic, _repository_path(config_path(""), report)))
+                findings.append(ci.LocatedDiagnostic(diagnostic, _repository_path(config_path(""), report)))
             else:
                 path = _repository_path(source.path, report)
-                findings.append(ci.Finding(diagnostic, path, source.line, source.column))
+                findings.append(ci.LocatedDiagnostic(diagnostic, path, source.line, source.column))
     match options.format:
         case "markdown":
             return format_markdown_report(findings, summaries, options.max_size)

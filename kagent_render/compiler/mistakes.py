@@ -12,7 +12,7 @@ from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import AgentBinding, ManifestObject
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
 _TEMPLATE_ACTION: Final = re.compile(
@@ -21,7 +21,7 @@ _TEMPLATE_ACTION: Final = re.compile(
 _LOCAL_URL: Final = re.compile(r"https?://localhost(?![\w.-])", re.IGNORECASE)
 
 
-def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
+def find_mistakes(inventory: ObjectIndex, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
     """Report a bad `render.kagent.dev/dedicated` annotation, and likely mistakes in prompts and URLs."""
     for template in list_templates(inventory):
         if template.is_v1:
@@ -52,7 +52,7 @@ def find_mistakes(inventory: Inventory, config: RenderConfig, *, is_preview: boo
             )
 
 
-def _find_unused_templates(inventory: Inventory) -> Iterator[Diagnostic]:
+def _find_unused_templates(inventory: ObjectIndex) -> Iterator[Diagnostic]:
     if inventory.broken:  # An invalid object may be the one that uses a template.
         return
     used = {

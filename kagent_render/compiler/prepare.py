@@ -72,7 +72,7 @@ from kagent_render.manifests.decoding import (
 )
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, SecretKeyRef, Variant
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.toolpins import NO_PINS, ToolPins
 from kagent_render.manifests.v0 import FIRST_VERSION
@@ -124,7 +124,7 @@ class Preparation:
     packages: Packages = dataclasses.field(default_factory=dict)
 
     @property
-    def inventory(self) -> Inventory:
+    def inventory(self) -> ObjectIndex:
         """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
         return self.digested.inventory
 
@@ -155,7 +155,7 @@ def prepare(
     *,
     pins: ToolPins = NO_PINS,
     find_service: FindService = lambda *_: None,
-    adapt: Callable[[Inventory], Inventory] | None = None,
+    adapt: Callable[[ObjectIndex], ObjectIndex] | None = None,
     strict: bool = False,
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
@@ -256,7 +256,7 @@ def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
 
 def _prepare_platform_agents(
     documents: Sequence[Document],
-    inventory: Inventory,
+    inventory: ObjectIndex,
     config: RenderConfig,
     resolve: Resolve,
     diagnostics: Sequence[Diagnostic],
@@ -312,7 +312,7 @@ def _resolve_templates(
 
 
 def _check_required_settings(
-    graphs: Sequence[PairGraph], inventory: Inventory, config: RenderConfig, policy: Policy
+    graphs: Sequence[PairGraph], inventory: ObjectIndex, config: RenderConfig, policy: Policy
 ) -> list[Diagnostic]:
     used = (graph.candidate.harness for graph in graphs)
     harnesses = {harness.ref: harness for harness in used if harness and not is_stand_in(harness.document)}
@@ -519,7 +519,7 @@ def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTe
     )
 
 
-def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator[Diagnostic]:
+def _check_secrets(compiled: CompiledBoundary, inventory: ObjectIndex) -> Iterator[Diagnostic]:
     """Report referenced Secrets that are defined twice in the repository or lack the referenced key."""
     namespace = compiled.bundle.namespace
     in_env = ((variable.value, variable.origin) for variable in compiled.env)

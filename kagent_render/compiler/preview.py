@@ -13,7 +13,7 @@ from kagent_render.compiler.providers import provider_block
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import AgentTemplate, ManifestObject, Variant
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
 
 _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
@@ -31,7 +31,7 @@ def preview_config(config: RenderConfig) -> RenderConfig:
     return replace(config, preview=config.target == ateapi_v1.TARGET)
 
 
-def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
+def use_localhost(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Replace loopback addresses in model and MCP URLs, because egress rules cannot hold IP addresses.
 
     Return the updated objects and a warning for each replaced address.
@@ -65,7 +65,7 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     return replace(inventory, model_configs=models, mcp_servers=servers), warnings
 
 
-def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
+def replace_stock_runtimes(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Switch Harnesses to kagent-runtime. Return the new objects and a warning for each feature it lacks."""
     harnesses, warnings = dict(inventory.harnesses), []
     for key, harness in inventory.harnesses.items():
@@ -85,7 +85,7 @@ def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagno
     return replace(inventory, harnesses=harnesses), warnings
 
 
-def map_templates(inventory: Inventory, change: Callable[[AgentTemplate], AgentTemplate]) -> Inventory:
+def map_templates(inventory: ObjectIndex, change: Callable[[AgentTemplate], AgentTemplate]) -> ObjectIndex:
     """Return a copy of a project's objects with `change` applied to every template, even inline ones."""
     agents = {
         key: agent if isinstance(agent.template, str) else replace(agent, template=change(agent.template))

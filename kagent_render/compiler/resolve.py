@@ -32,7 +32,7 @@ from kagent_render.manifests.hub import (
     ModelConfig,
     Secret,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 
 @value_class
@@ -77,7 +77,7 @@ class Resolution:
 
 def resolve_template(
     template: AgentTemplate,
-    inventory: Inventory,
+    inventory: ObjectIndex,
     digests: Mapping[ObjectRef, str],
     packages: Packages,
     providers: dict[ObjectRef, Provider] | None = None,
@@ -114,7 +114,7 @@ def resolve_root(
     resolution: Resolution,
     template: AgentTemplate,
     agent: Agent,
-    inventory: Inventory,
+    inventory: ObjectIndex,
     digests: Mapping[ObjectRef, str],
 ) -> Resolution:
     """Look up an Agent's EgressPolicies and its Harness's models, and add them to its resolved template."""
@@ -138,7 +138,7 @@ class _Resolver:
     def __init__(
         self,
         template: AgentTemplate,
-        inventory: Inventory,
+        inventory: ObjectIndex,
         digests: Mapping[ObjectRef, str],
         providers: dict[ObjectRef, Provider],
     ) -> None:

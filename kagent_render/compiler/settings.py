@@ -12,7 +12,7 @@ from kagent_render.compiler.env import Provenance
 from kagent_render.compiler.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.targets import ateapi_v1, kagent_v1
-from kagent_render.compiler.targets.base import Setting
+from kagent_render.compiler.targets.base import TargetSetting
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import (
     DEFAULT_TOOLS_URL,
@@ -21,7 +21,7 @@ from kagent_render.manifests.config import (
     RenderConfig,
 )
 from kagent_render.manifests.hub import Harness
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 
 def build_policy(config: RenderConfig) -> Policy:
@@ -53,7 +53,7 @@ def build_policy(config: RenderConfig) -> Policy:
     )
 
 
-def qualify_service_names(inventory: Inventory, policy: Policy) -> Inventory:
+def qualify_service_names(inventory: ObjectIndex, policy: Policy) -> ObjectIndex:
     """Expand the short Service names in the generated URLs of MCPServers to full DNS names."""
     servers = {
         key: dataclasses.replace(server, url=append_to_host(server.url, policy.service_suffix))
@@ -82,9 +82,9 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
             "set `spec.substrate.pauseImage` to an image pinned by digest",
         )
     for setting, field, text in (
-        (Setting.SNAPSHOT_LOCATION, "substrate.snapshotLocation", substrate.snapshot_location),
-        (Setting.WORKER_POOL, "substrate.workerPool", substrate.worker_pool),
-        *((Setting.IMAGE, f"images.{variant}", image) for variant, image in config.images.items()),
+        (TargetSetting.SNAPSHOT_LOCATION, "substrate.snapshotLocation", substrate.snapshot_location),
+        (TargetSetting.WORKER_POOL, "substrate.workerPool", substrate.worker_pool),
+        *((TargetSetting.IMAGE, f"images.{variant}", image) for variant, image in config.images.items()),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
             yield _config_error(config, field, *problem)
@@ -120,7 +120,7 @@ def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
 
 def needs_pause_image(target: str | None) -> bool:
     """Return True if this Substrate API version requires `spec.substrate.pauseImage` to be set."""
-    return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
+    return TargetSetting.PAUSE_IMAGE in get_target(target or "").SETTINGS
 
 
 def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
@@ -153,11 +153,18 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
     """Report Harness settings that the target does not accept."""
     target_api = get_target(policy.target)
     for setting, text, field in (
-        (Setting.IMAGE, harness.image, ("workload", "image")),
-        (Setting.WORKER_POOL, harness.worker_pool, ("substrate", "workerPoolRef", "name")),
-        (Setting.SNAPSHOT_LOCATION, harness.snapshot_location, ("substrate", "snapshotPolicy", "location")),
-        *((Setting.COMMAND, word, ("workload", "command", i)) for i, word in enumerate(harness.command)),
-        *((Setting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
+        (TargetSetting.IMAGE, harness.image, ("workload", "image")),
+        (TargetSetting.WORKER_POOL, harness.worker_pool, ("substrate", "workerPoolRef", "name")),
+        (
+            TargetSetting.SNAPSHOT_LOCATION,
+            harness.snapshot_location,
+            ("substrate", "snapshotPolicy", "location"),
+        ),
+        *(
+            (TargetSetting.COMMAND, word, ("workload", "command", i))
+            for i, word in enumerate(harness.command)
+        ),
+        *((TargetSetting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
             yield harness.document.diagnostic(

@@ -16,13 +16,13 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.stand_ins import find_references
 from kagent_render.manifests.hub import ManifestObject, McpServer, ModelConfig
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import admits_other_namespaces, get_field
 
 Object = TypeVar("Object", bound=ManifestObject)
 
 
-def add_shared_objects(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
+def add_shared_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add a copy of each object that another namespace refers to. Report those that do not admit it."""
     models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
     config_maps, secrets = dict(inventory.config_maps), dict(inventory.secrets)

@@ -31,7 +31,7 @@ from kagent_render.manifests.hub import (
     ModelConfig,
     Variant,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import walk_strings
 
 _KINDS: Final = {
@@ -43,10 +43,10 @@ _KINDS: Final = {
     "EgressPolicy": ("egress_policies", Reason.EGRESS_POLICY_NOT_FOUND),
     "ConfigMap": ("config_maps", Reason.CONFIG_MAP_NOT_FOUND),
 }
-"""The attribute of `Inventory` that holds each kind, and the reason code for a missing object."""
+"""The attribute of `ObjectIndex` that holds each kind, and the reason code for a missing object."""
 
 
-def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
+def add_stand_ins(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
     tables: dict[str, dict[Any, Any]] = {
         table: dict(getattr(inventory, table)) for table, _ in _KINDS.values()
@@ -66,13 +66,13 @@ def add_stand_ins(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
     return replace(inventory, **tables), warnings  # type: ignore[arg-type]
 
 
-def list_templates(inventory: Inventory) -> list[AgentTemplate]:
+def list_templates(inventory: ObjectIndex) -> list[AgentTemplate]:
     """Return all templates, including those that are written inside an Agent."""
     inline = (agent.template for agent in inventory.agents.values() if not isinstance(agent.template, str))
     return [*inventory.templates.values(), *inline]
 
 
-def find_references(inventory: Inventory) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
+def find_references(inventory: ObjectIndex) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
     """Yield each reference as (referring object, field below `spec`, target kind, target name)."""
     for agent in inventory.agents.values():
         yield agent, ("harnessRef", "name"), "Harness", agent.harness
@@ -102,7 +102,7 @@ def _find_template_references(template: AgentTemplate) -> Iterator[tuple[FieldPa
             yield ("tools", index, "mcp", "server", "name"), tool.server_kind, tool.server_name
 
 
-def _create(kind: str, name: str, referrer: ManifestObject, inventory: Inventory) -> ManifestObject:
+def _create(kind: str, name: str, referrer: ManifestObject, inventory: ObjectIndex) -> ManifestObject:
     version = "v1" if kind == "ConfigMap" else KAGENT_V1
     value = {"apiVersion": version, "kind": kind, "metadata": {"namespace": referrer.namespace, "name": name}}
     document = Document(STAND_IN_PATH, value, referrer.document.locator)
@@ -132,7 +132,7 @@ def create_unknown_server(document: Document) -> McpServer:
     return McpServer(document.ref, {}, document, "", McpProtocol.STREAMABLE_HTTP, (), None, None, None, None)
 
 
-def _find_prompt_keys(inventory: Inventory) -> set[str]:
+def _find_prompt_keys(inventory: ObjectIndex) -> set[str]:
     """Return the ConfigMap keys that prompts read, either directly or through `include "source/key"`."""
     prompts = [template.system_prompt for template in list_templates(inventory)]
     texts = walk_strings([*prompts, *(config_map.data for config_map in inventory.config_maps.values())])

@@ -24,7 +24,7 @@ from kagent_render.compiler.tree.attachment import (
 from kagent_render.compiler.v0.agents import compile_v0_agents
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, LabelSelector
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import PRIMARY_KINDS, get_field, get_list
 from kagent_render.manifests.packages.errors import ArtifactError
 
@@ -123,7 +123,7 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
     return kind in _PAIR_KINDS or (diagnostic.object.group, kind) not in PRIMARY_KINDS
 
 
-def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
+def find_invalid_templates(documents: Sequence[Document], inventory: ObjectIndex) -> Iterator[BrokenTemplate]:
     """Yield the labels and Harness names of each AgentTemplate and Agent that failed validation.
 
     The caller uses them to find the affected agents, and reports those as failed instead of deleted.
@@ -136,7 +136,7 @@ def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) 
             yield BrokenTemplate(namespace, name, (harness,), {})
 
 
-def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
+def find_invalid_harnesses(documents: Sequence[Document], inventory: ObjectIndex) -> Iterator[BrokenHarness]:
     """Yield the label selector of each Harness that failed validation.
 
     The caller uses it to find the affected agents, and reports those as failed instead of deleted.
@@ -146,7 +146,7 @@ def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) 
 
 
 def _invalid_documents(
-    kind: str, documents: Sequence[Document], inventory: Inventory
+    kind: str, documents: Sequence[Document], inventory: ObjectIndex
 ) -> Iterator[tuple[Document, str, str]]:
     for document in documents:
         ref = document.ref

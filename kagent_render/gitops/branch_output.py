@@ -37,7 +37,7 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_write
 from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import GitOutputReader, Root
-from kagent_render.pipeline.sync import Comparison, compare_output
+from kagent_render.pipeline.sync import OutputDiff, compare_output
 from kagent_render.sources.git.writer import ExecutableContent
 
 
@@ -189,7 +189,7 @@ def _plan_project(
     return report
 
 
-def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mapping[str, Comparison]) -> None:
+def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mapping[str, OutputDiff]) -> None:
     """Raise an error if an output directory would lose all its agents, unless they move to another one."""
     for directory, compilation in compilations.items():
         if removes_everything(compilation.plan, compilation.drift.comparison):

@@ -28,7 +28,7 @@ _Json = dict[str, Any]
 
 
 @dataclass
-class Member:
+class MemberOverview:
     """An agent, a sub-agent or a plugin.
 
     Attributes:
@@ -61,7 +61,7 @@ class Overview:
 
     owner: Owner
     problem: str
-    members: list[Member] = field(default_factory=list)
+    members: list[MemberOverview] = field(default_factory=list)
     harness: Dependency = field(default_factory=lambda: Dependency("Harness", ""))
     runtimes: dict[str, _Json] = field(default_factory=dict)
     shared: list[Dependency] = field(default_factory=list)
@@ -101,7 +101,7 @@ def list_overviews(
         yield overview
 
 
-def _add_access(member: Member, profile: Profile, access: Access, tracer: Tracer) -> None:
+def _add_access(member: MemberOverview, profile: Profile, access: Access, tracer: Tracer) -> None:
     """Add the servers, accounts and entrances that a member has in one environment."""
     manifest, environment = member.manifests[0], profile.environment
     origins, servers = set(), {}
@@ -148,7 +148,7 @@ def _add_agent(
         "parent": path.rpartition("/")[0] if path else None,
         "runtime": runtime,
     }
-    overview.members.append(Member(path, manifests, facts))
+    overview.members.append(MemberOverview(path, manifests, facts))
     overview.runtimes[runtime] = {"path": runtime, "actorTemplate": None, "egress": [], "bindings": []}
 
 
@@ -218,7 +218,7 @@ def _read_platform_agent(outcome: AgentOutcome, preparation: Preparation, tracer
     manifest = Dependency("PlatformAgent", ref.name, ref.namespace)
     if agent := inventory.platform_agents.get((ref.namespace, ref.name)):
         manifest = _read_manifest(agent.document, ref.namespace, tracer)
-    members = [Member("", [manifest], {"name": ref.name})]
+    members = [MemberOverview("", [manifest], {"name": ref.name})]
     statuses = {status.plugin.name: status for status in compiled.statuses} if compiled else {}
     for _, plugin in sorted(inventory.agent_plugins.items()):
         if (plugin.namespace, plugin.agent) == (ref.namespace, ref.name):
@@ -232,7 +232,7 @@ def _read_platform_agent(outcome: AgentOutcome, preparation: Preparation, tracer
                 "ready": bool(status and status.is_ready),
                 "rendered": bool(compiled and plugin in compiled.rendered),
             }
-            members.append(Member(plugin.name, [manifest], facts))
+            members.append(MemberOverview(plugin.name, [manifest], facts))
     return Overview(ref, _find_problem(outcome, outcome.errors), members)
 
 

@@ -10,13 +10,13 @@ from kagent_render.common.formats.document import Document
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
     MAX_URL_LENGTH,
+    BaseReference,
     CrossFieldRule,
     CustomMessage,
     EmptyAsAbsent,
     Multiline,
     NoUserinfoInImage,
     ObjectName,
-    Reference,
     Sensitive,
     StrictModel,
     StringCheck,
@@ -63,7 +63,7 @@ Quantity = Annotated[
 ]
 
 
-class KeySelector(Reference):
+class KeySelector(BaseReference):
     """A key of a Secret or ConfigMap in the same namespace."""
 
     name: str = ""

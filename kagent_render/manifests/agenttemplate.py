@@ -11,6 +11,7 @@ from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
     MAX_URL_LENGTH,
+    BaseReference,
     ConfigMapKey,
     CustomMessage,
     ListMap,
@@ -19,7 +20,6 @@ from kagent_render.manifests.base import (
     Name,
     NoUserinfo,
     NoUserinfoInImage,
-    Reference,
     StrictModel,
     StringCheck,
     exactly_one,
@@ -201,7 +201,7 @@ def _convert_origin(source: ArtifactSource) -> hub.Origin:
     return hub.OciSource(source.oci or "")
 
 
-class PromptSource(Reference):
+class PromptSource(BaseReference):
     """A ConfigMap whose keys a prompt template can include."""
 
     name: Name

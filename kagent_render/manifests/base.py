@@ -132,7 +132,7 @@ class OpenModel(StrictModel):
     model_config = ConfigDict(extra="ignore")
 
 
-class Reference(StrictModel):
+class BaseReference(StrictModel):
     """Base class for references to an object in the same namespace."""
 
 
@@ -140,14 +140,14 @@ Integer = Annotated[int, Field(ge=-MAX_SAFE_INTEGER, le=MAX_SAFE_INTEGER)]
 Positive = Annotated[int, Field(ge=1, le=MAX_SAFE_INTEGER)]
 
 
-class LocalReference(Reference):
+class LocalReference(BaseReference):
     """A reference to an object in the same namespace."""
 
     name: Name
     """The object's name."""
 
 
-class ConfigMapKey(Reference):
+class ConfigMapKey(BaseReference):
     """A key of a ConfigMap in the same namespace."""
 
     name: Name

@@ -1,4 +1,4 @@
-"""Validate parsed manifests and collect them into an `Inventory`.
+"""Validate parsed manifests and collect them into an `ObjectIndex`.
 
 The pydantic model of each kind is imported on first use, to keep fully cached runs fast. ConfigMaps and
 Secrets may belong to unrelated applications, so their errors are reported only if they are referenced.
@@ -32,7 +32,7 @@ from kagent_render.manifests.hub import (
     Resource,
     Secret,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import get_field, is_foreign_agent, suggest_kind, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
@@ -178,12 +178,12 @@ def restore_decoded(document: Document, resource: Resource | None) -> DecodedDoc
 
 def decode_documents(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
-) -> tuple[Inventory, list[Diagnostic]]:
-    """Validate manifests, and return an `Inventory` of their objects together with the diagnostics.
+) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Validate manifests, and return an `ObjectIndex` of their objects together with the diagnostics.
 
-    Invalid and duplicate objects are left out, and their names are recorded in `Inventory.broken`.
+    Invalid and duplicate objects are left out, and their names are recorded in `ObjectIndex.broken`.
     ConfigMaps and Secrets may belong to other applications, so their errors go in
-    `Inventory.deferred_errors`, to be reported only if another object references them. Errors in
+    `ObjectIndex.deferred_errors`, to be reported only if another object references them. Errors in
     a ModelConfig or MCP server that no agent uses become warnings.
 
     `decode_one` validates a single manifest. A caller can replace it with a function that uses a cache.
@@ -316,11 +316,11 @@ class _InventoryBuilder:
         else:
             self.diagnostics.extend(diagnostics)
 
-    def build(self) -> Inventory:
+    def build(self) -> ObjectIndex:
         resources = [
             item.resource for key, item in self.values.items() if key not in self.broken and item.resource
         ]
-        return Inventory(
+        return ObjectIndex(
             harnesses={(x.namespace, x.name): x for x in resources if isinstance(x, Harness)},
             templates={(x.namespace, x.name): x for x in resources if isinstance(x, AgentTemplate)},
             model_configs={(x.namespace, x.name): x for x in resources if isinstance(x, ModelConfig)},

@@ -7,13 +7,13 @@ from pydantic import Field
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
     MAX_URL_LENGTH,
+    BaseReference,
     CrossFieldRule,
     CustomMessage,
     ListMap,
     Name,
     NoUserinfo,
     NoUserinfoInImage,
-    Reference,
     Sensitive,
     StrictModel,
     StringCheck,
@@ -177,7 +177,7 @@ class WorkloadWithImage(Workload):
     """Runtime image, pinned by digest: `REFERENCE@sha256:…`."""
 
 
-class SecretKey(Reference):
+class SecretKey(BaseReference):
     """A key of a Secret in the same namespace."""
 
     name: str = ""
@@ -210,7 +210,7 @@ class HarnessEnvVar(StrictModel):
     )
 
 
-class WorkerPoolReference(Reference):
+class WorkerPoolReference(BaseReference):
     """A reference to a WorkerPool in the same namespace."""
 
     name: str = ""

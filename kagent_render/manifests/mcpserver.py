@@ -11,10 +11,10 @@ from pydantic import Field
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
+    BaseReference,
     CrossFieldRule,
     CustomMessage,
     NoUserinfo,
-    Reference,
     Sensitive,
     StrictModel,
     StringCheck,
@@ -45,7 +45,7 @@ Port = Annotated[
 ]
 
 
-class HeaderValueSource(Reference):
+class HeaderValueSource(BaseReference):
     """A key of a ConfigMap or Secret in the same namespace."""
 
     type: Literal["ConfigMap", "Secret"]

@@ -10,11 +10,11 @@ from pydantic import Field
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import hub
 from kagent_render.manifests.base import (
+    BaseReference,
     CrossFieldRule,
     Integer,
     ObjectName,
     Positive,
-    Reference,
     Sensitive,
     StrictModel,
     TlsConfig,
@@ -333,7 +333,7 @@ class SapAICore(StrictModel):
     """URL of the OAuth token endpoint."""
 
 
-class EndpointKey(Reference):
+class EndpointKey(BaseReference):
     """A key of a ConfigMap in the same namespace."""
 
     name: str = ""

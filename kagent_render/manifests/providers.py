@@ -16,7 +16,7 @@ Category = Literal["url", "connection", "limit", "tuning", "setting"]
 
 
 @value_class
-class Option:
+class ProviderOption:
     """One field of a provider's settings in a ModelConfig, such as `spec.openAI.temperature`.
 
     Attributes:
@@ -55,7 +55,7 @@ class ProviderInfo:
 
     block: str
     runtime_type: str
-    options: tuple[Option, ...]
+    options: tuple[ProviderOption, ...]
     endpoint_field: str = "baseUrl"
     default_endpoint: str = ""
     example_region: str = ""
@@ -63,14 +63,17 @@ class ProviderInfo:
     key_headers: tuple[tuple[str, str], ...] = (("authorization", "Bearer "),)
 
 
-_BASE_URL: Final = Option("baseUrl", "base_url", "url")
-_MAX_TOKENS: Final = Option("maxTokens", "max_tokens", "limit", portable=True)
-_MAX_OUTPUT_TOKENS: Final = Option("maxOutputTokens", "max_output_tokens", "limit")
-_TIMEOUT: Final = Option("timeout", "timeout", "limit", portable=True)
-_TEMPERATURE: Final = Option("temperature", "temperature", "tuning", "number", portable=True)
-_TOP_P: Final = Option("topP", "top_p", "tuning", "number", portable=True)
-_PROMPT_CACHING: Final = Option("promptCaching", "prompt_caching")
-_VERTEX: Final = (Option("projectID", None, "connection"), Option("location", None, "connection"))
+_BASE_URL: Final = ProviderOption("baseUrl", "base_url", "url")
+_MAX_TOKENS: Final = ProviderOption("maxTokens", "max_tokens", "limit", portable=True)
+_MAX_OUTPUT_TOKENS: Final = ProviderOption("maxOutputTokens", "max_output_tokens", "limit")
+_TIMEOUT: Final = ProviderOption("timeout", "timeout", "limit", portable=True)
+_TEMPERATURE: Final = ProviderOption("temperature", "temperature", "tuning", "number", portable=True)
+_TOP_P: Final = ProviderOption("topP", "top_p", "tuning", "number", portable=True)
+_PROMPT_CACHING: Final = ProviderOption("promptCaching", "prompt_caching")
+_VERTEX: Final = (
+    ProviderOption("projectID", None, "connection"),
+    ProviderOption("location", None, "connection"),
+)
 
 PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
     "OpenAI": ProviderInfo(
@@ -78,19 +81,19 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
         "openai",
         (
             replace(_BASE_URL, form="always"),
-            Option("frequencyPenalty", "frequency_penalty", "tuning", "number", portable=True),
+            ProviderOption("frequencyPenalty", "frequency_penalty", "tuning", "number", portable=True),
             _MAX_TOKENS,
-            Option("maxCompletionTokens", "max_completion_tokens", "limit", portable=True),
-            Option("n", "n", "limit"),
-            Option("presencePenalty", "presence_penalty", "tuning", "number", portable=True),
-            Option("reasoningEffort", "reasoning_effort", "tuning"),
-            Option("seed", "seed", "tuning", portable=True),
+            ProviderOption("maxCompletionTokens", "max_completion_tokens", "limit", portable=True),
+            ProviderOption("n", "n", "limit"),
+            ProviderOption("presencePenalty", "presence_penalty", "tuning", "number", portable=True),
+            ProviderOption("reasoningEffort", "reasoning_effort", "tuning"),
+            ProviderOption("seed", "seed", "tuning", portable=True),
             _TEMPERATURE,
             _TIMEOUT,
             _TOP_P,
-            Option("apiFormat", "api_format", "connection"),
-            Option("organization", None, "connection"),
-            Option("tokenExchange", None, "connection"),
+            ProviderOption("apiFormat", "api_format", "connection"),
+            ProviderOption("organization", None, "connection"),
+            ProviderOption("tokenExchange", None, "connection"),
         ),
         default_endpoint="https://api.openai.com",
         key_variable="OPENAI_API_KEY",
@@ -103,9 +106,9 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
             _MAX_TOKENS,
             _TEMPERATURE,
             _TOP_P,
-            Option("topK", "top_k", "tuning"),
+            ProviderOption("topK", "top_k", "tuning"),
             _PROMPT_CACHING,
-            Option("cacheTTL", "cache_ttl", form="unless default", default="5m"),
+            ProviderOption("cacheTTL", "cache_ttl", form="unless default", default="5m"),
             _TIMEOUT,
         ),
         default_endpoint="https://api.anthropic.com",
@@ -117,14 +120,14 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
         "azureOpenAI",
         "azure_openai",
         (
-            Option("azureEndpoint", "endpoint", "url"),
-            Option("azureDeployment", "deployment", "connection"),
-            Option("apiVersion", "api_version", "connection"),
-            Option("apiFormat", "api_format", form="unless default", default="chatCompletions"),
+            ProviderOption("azureEndpoint", "endpoint", "url"),
+            ProviderOption("azureDeployment", "deployment", "connection"),
+            ProviderOption("apiVersion", "api_version", "connection"),
+            ProviderOption("apiFormat", "api_format", form="unless default", default="chatCompletions"),
             _MAX_TOKENS,
             _TEMPERATURE,
             _TOP_P,
-            Option("azureAdToken", None, "connection"),
+            ProviderOption("azureAdToken", None, "connection"),
         ),
         endpoint_field="azureEndpoint",
         key_variable="AZURE_OPENAI_API_KEY",
@@ -133,7 +136,7 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
     "Ollama": ProviderInfo(
         "ollama",
         "ollama",
-        (Option("host", None, "url"), Option("options", "options")),
+        (ProviderOption("host", None, "url"), ProviderOption("options", "options")),
         endpoint_field="host",
         key_variable="OLLAMA_API_KEY",
     ),
@@ -163,13 +166,13 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
         "bedrock",
         "bedrock",
         (
-            Option("region", "region", "connection"),
-            Option("additionalModelRequestFields", "additional_model_request_fields"),
+            ProviderOption("region", "region", "connection"),
+            ProviderOption("additionalModelRequestFields", "additional_model_request_fields"),
             _PROMPT_CACHING,
-            Option("cacheTTL", "cache_ttl", default="5m"),
-            Option("guardrail", "guardrail", form="guardrail"),
-            Option("readTimeout", "read_timeout"),
-            Option("connectTimeout", "connect_timeout"),
+            ProviderOption("cacheTTL", "cache_ttl", default="5m"),
+            ProviderOption("guardrail", "guardrail", form="guardrail"),
+            ProviderOption("readTimeout", "read_timeout"),
+            ProviderOption("connectTimeout", "connect_timeout"),
         ),
         endpoint_field="region",
         example_region="eu-central-1",
@@ -180,19 +183,19 @@ PROVIDERS: Final[Mapping[str, ProviderInfo]] = {
         "sap_ai_core",
         (
             replace(_BASE_URL, form="always"),
-            Option("resourceGroup", "resource_group", "connection"),
-            Option("authUrl", "auth_url", "url"),
+            ProviderOption("resourceGroup", "resource_group", "connection"),
+            ProviderOption("authUrl", "auth_url", "url"),
         ),
     ),
     "Foundry": ProviderInfo(
         "foundry",
         "foundry",
         (
-            Option("endpoint", "endpoint", "url", "always"),
-            Option("endpointFrom", None, "connection"),
-            Option("deployment", "deployment", "connection", "always"),
-            Option("apiVersion", "api_version", "connection", "always"),
-            Option("apiFormat", "api_format", form="unless default", default="OpenAI"),
+            ProviderOption("endpoint", "endpoint", "url", "always"),
+            ProviderOption("endpointFrom", None, "connection"),
+            ProviderOption("deployment", "deployment", "connection", "always"),
+            ProviderOption("apiVersion", "api_version", "connection", "always"),
+            ProviderOption("apiFormat", "api_format", form="unless default", default="OpenAI"),
         ),
         endpoint_field="endpoint",
         key_variable="FOUNDRY_API_KEY",

@@ -86,7 +86,7 @@ _SECRET_FIELDS: Final = {"apiKeySecret": "apiKeySecretKey", "caCertSecretRef": "
 
 
 @value_class
-class Reference:
+class ReferenceField:
     """A field that names another object. `namespace` is None if both objects are in the same namespace."""
 
     field: FieldPath
@@ -138,25 +138,25 @@ def _convert_tool(tool: Any) -> Any:
     return tool
 
 
-def list_references(agent: Document) -> Iterator[Reference]:
+def list_references(agent: Document) -> Iterator[ReferenceField]:
     """Yield the models, MCP servers, agents and prompt ConfigMaps that an agent of any kind uses."""
     spec = agent.value.get("spec")
-    yield from (Reference(("spec",), kind, name) for kind, name in find_references(spec))
+    yield from (ReferenceField(("spec",), kind, name) for kind, name in find_references(spec))
     if get_field(spec, "declarative") and not get_field(spec, "declarative", "modelConfig"):
-        yield Reference(DECLARATIVE, "ModelConfig", DEFAULT_MODEL)
+        yield ReferenceField(DECLARATIVE, "ModelConfig", DEFAULT_MODEL)
     for path, name in walk_fields(spec, ("spec",)):
         parent = get_field(agent.value, *path[:-1])
         namespace = str(get_field(parent, "namespace") or "") or None
         if path[-1] in ("modelConfig", "modelConfigRef") and name:
-            yield Reference(path, "ModelConfig", name)
+            yield ReferenceField(path, "ModelConfig", name)
         elif path[-2:] == ("mcpServer", "name"):
-            yield Reference(path, str(parent.get("kind") or "MCPServer"), name, namespace)
+            yield ReferenceField(path, str(parent.get("kind") or "MCPServer"), name, namespace)
         elif path[-2:] == ("agent", "name"):
-            yield Reference(path, str(parent.get("kind") or "Agent"), name, namespace)
+            yield ReferenceField(path, str(parent.get("kind") or "Agent"), name, namespace)
         elif path[:-1] == ("spec", "memory") and isinstance(parent, list):
-            yield Reference(path, "Memory", name)
+            yield ReferenceField(path, "Memory", name)
         elif path[-1] == "name" and is_prompt_source(path) and parent.get("type") != "Secret":
-            yield Reference(path, "ConfigMap", name, key=str(parent.get("key") or ""))
+            yield ReferenceField(path, "ConfigMap", name, key=str(parent.get("key") or ""))
 
 
 def is_prompt_source(field: FieldPath) -> bool:
@@ -164,16 +164,16 @@ def is_prompt_source(field: FieldPath) -> bool:
     return "systemMessageFrom" in field or "dataSources" in field
 
 
-def list_data_references(document: Document) -> Iterator[Reference]:
+def list_data_references(document: Document) -> Iterator[ReferenceField]:
     """Yield an object's references to Secrets and ConfigMaps, such as those for API keys or volumes."""
     for path, name in walk_fields(document.value.get("spec"), ("spec",)):
         parent, names = as_mapping(get_field(document.value, *path[:-1])), _without_indexes(path)
         if name and path[-1] in _SECRET_FIELDS:
-            yield Reference(path, "Secret", name, key=str(parent.get(_SECRET_FIELDS[names[-1]]) or ""))
+            yield ReferenceField(path, "Secret", name, key=str(parent.get(_SECRET_FIELDS[names[-1]]) or ""))
         elif path[-1] in ("name", "secretName"):
             kind = _SELECTORS.get(names[-2]) or parent.get("type")
             if kind == "Secret" or (kind == "ConfigMap" and not is_prompt_source(path)):
-                yield Reference(path, kind, name, key=str(parent.get("key") or ""))
+                yield ReferenceField(path, kind, name, key=str(parent.get("key") or ""))
 
 
 def _without_indexes(field: FieldPath) -> list[str]:

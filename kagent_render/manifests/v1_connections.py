@@ -11,6 +11,7 @@ from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests import hub, mcpserver, modelconfig
 from kagent_render.manifests.base import (
+    BaseReference,
     CrossFieldRule,
     CustomMessage,
     ListMap,
@@ -18,7 +19,6 @@ from kagent_render.manifests.base import (
     Name,
     NoUserinfo,
     Positive,
-    Reference,
     Sensitive,
     StrictModel,
     StringCheck,
@@ -331,7 +331,7 @@ def convert_remote_server(
     )
 
 
-class RequiredSecretKey(Reference):
+class RequiredSecretKey(BaseReference):
     """A key of a Secret in the same namespace."""
 
     name: Name

@@ -19,11 +19,11 @@ from kagent_render.manifests.agenttemplate import (
     convert_source,
 )
 from kagent_render.manifests.base import (
+    BaseReference,
     ConfigMapKey,
     ListMap,
     LocalReference,
     Name,
-    Reference,
     StrictModel,
     StringCheck,
     at_most_one,
@@ -72,7 +72,7 @@ class HarnessSpec(StrictModel):
     rules = (exactly_one("python", "claude", "codex"),)
 
 
-class McpServerReference(Reference):
+class McpServerReference(BaseReference):
     """An MCP server in the same namespace."""
 
     kind: Literal["RemoteMCPServer", "MCPServer"]
@@ -119,7 +119,7 @@ class PluginBundle(StrictModel):
     """Names of the skills to enable."""
 
 
-class HarnessReference(Reference):
+class HarnessReference(BaseReference):
     """A Harness in the same namespace."""
 
     name: HarnessName

@@ -19,12 +19,12 @@ from kagent_render.manifests.agenttemplate import (
     convert_source,
 )
 from kagent_render.manifests.base import (
+    BaseReference,
     ConfigMapKey,
     CrossFieldRule,
     ListMap,
     LocalReference,
     Name,
-    Reference,
     StrictModel,
     at_most_one,
     exactly_one,
@@ -64,7 +64,7 @@ class HarnessSpec(StrictModel):
     moved_fields: ClassVar = {"byo": _USE_V1}
 
 
-class McpServerReference(Reference):
+class McpServerReference(BaseReference):
     """A RemoteMCPServer in the same namespace."""
 
     kind: Literal["RemoteMCPServer"]

@@ -23,7 +23,7 @@ from kagent_render.common.diagnostics.wording import format_choices, suggest_fie
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import MAX_SAFE_INTEGER
 from kagent_render.common.values import value_class
-from kagent_render.manifests.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
+from kagent_render.manifests.base import BaseReference, CrossFieldRule, CustomMessage, ListMap, StrictModel
 from kagent_render.manifests.credentials import check_credential_literals, contains_credential
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.manifests.objects import get_field, walk_fields
@@ -476,7 +476,7 @@ def _describe_unknown_field(
 ) -> FieldProblem:
     key = str(field[-1])
     block = parent.model if parent is not None else None
-    if key == "namespace" and block is not None and issubclass(block, Reference):
+    if key == "namespace" and block is not None and issubclass(block, BaseReference):
         return _describe_cross_namespace(field)
     hint = unknown_field_hint(key, known)
     if is_key := key.lower() in ("apikey", "token") and "apiKeySecret" in known:
@@ -498,7 +498,7 @@ def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape
         hint = "put the value in quotes"
     elif node is not None and node.multiline:
         hint = f"use `{field[-1]}: |` and indent the lines below it"
-    elif node is not None and node.model is not None and issubclass(node.model, Reference):
+    elif node is not None and node.model is not None and issubclass(node.model, BaseReference):
         hint = "use an object with a `name` field"
     message = (
         f"{_format_subject(field)} must be {expected}, not {_TYPE_NAMES.get(type(actual), 'another value')}"

@@ -19,7 +19,7 @@ from kagent_render.manifests.v0 import (
     DECLARATIVE,
     NOT_FOUND,
     OLD_GROUP,
-    Reference,
+    ReferenceField,
     list_references,
     merge_headers,
     service_server_spec,
@@ -78,7 +78,7 @@ class Conversion:
         self, catalog: Catalog, skipped: Collection[SourceObject], pinners: Mapping[Path, Pinner]
     ) -> None:
         self.converted: dict[SourceObject, Converted] = {}
-        self.findings: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
+        self.problems: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
         self._catalog = catalog
         self._pinners = pinners
         self._shared: defaultdict[str, dict[str, dict[object, Any]]] = defaultdict(dict)
@@ -100,14 +100,14 @@ class Conversion:
             if source.is_old(*_DEPENDENCIES) and source not in needed:
                 self._convert_dependency(source)
         for source in sorted(agents, key=self._rank):
-            self.findings[source] += [
+            self.problems[source] += [
                 (build, problem) for build in source.builds for problem in self._check(build)
             ]
             try:
-                if not any(problem.is_error for _, problem in self.findings[source]):
+                if not any(problem.is_error for _, problem in self.problems[source]):
                     self.converted[source] = self._convert_agent(source)
             except BlockedError as error:
-                self.findings[source] += [(source.builds[0], problem) for problem in error.diagnostics]
+                self.problems[source] += [(source.builds[0], problem) for problem in error.diagnostics]
 
     def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
         """Return the sort key that decides in which order Agents are converted.
@@ -140,7 +140,7 @@ class Conversion:
         namespaces = self._catalog.namespaces
         result = self.converted[source] = Converted(dependency_converter(source.written, namespaces))
         for build in source.builds:
-            self.findings[source] += [(build, problem) for problem in check_dependency(build.document)]
+            self.problems[source] += [(build, problem) for problem in check_dependency(build.document)]
             converter = dependency_converter(build.document, namespaces)
             result.converter.urls = converter.urls | result.converter.urls
             result.expected.append(
@@ -155,7 +155,7 @@ class Conversion:
         if any(problem.is_error for problem in found):
             return
         for reference in (
-            Reference(("metadata", "name"), "Agent", agent.ref.name or ""),
+            ReferenceField(("metadata", "name"), "Agent", agent.ref.name or ""),
             *_list_references(agent),
         ):
             definitions = self._catalog.find(build, reference.kind, reference.name, reference.namespace)
@@ -203,7 +203,7 @@ class Conversion:
             return "which cannot be migrated", "fix that Agent first"
         return None
 
-    def _find(self, build: Build, reference: Reference) -> Document | None:
+    def _find(self, build: Build, reference: ReferenceField) -> Document | None:
         if reference.kind == "Service":
             # kmcp creates a Service with the name of each MCPServer.
             service = self._catalog.find_service(
@@ -225,7 +225,7 @@ class Conversion:
         for build in source.builds:
             self._read_tools(build, converter)
             if source in self._children:
-                self.findings[source] += [(build, problem) for problem in check_child(build.document)]
+                self.problems[source] += [(build, problem) for problem in check_child(build.document)]
             for key, spec in self._list_needs(source, build):
                 needs[key][build] = spec
         for (kind, replaces, preferred), specs in needs.items():
@@ -311,7 +311,9 @@ class Conversion:
             else:
                 yield ("RemoteMCPServer", server_key(tool), reference.name), spec
 
-    def _copy_spec(self, source: SourceObject, build: Build, reference: Reference, used: Document) -> Any:
+    def _copy_spec(
+        self, source: SourceObject, build: Build, reference: ReferenceField, used: Document
+    ) -> Any:
         """Return the spec for an Agent's own copy of a model or server, and record any dropped settings."""
         spec = dependency_converter(used, self._catalog.namespaces).convert_patch(used.value)["spec"]
         spec.pop("allowedNamespaces", None)
@@ -323,7 +325,7 @@ class Conversion:
             )
             hint = "copy the MCP server's Secrets and ConfigMaps into the Agent's namespace"
             losses.append(lossy(build.document, reference.field, message, hint))
-        self.findings[source] += [(build, loss) for loss in losses]
+        self.problems[source] += [(build, loss) for loss in losses]
         return spec
 
     def _generate(
@@ -382,7 +384,7 @@ def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
     return min(builds, key=lambda build: len(written.symmetric_difference(walk_fields(build.document.value))))
 
 
-def _list_references(agent: Document) -> Iterator[Reference]:
+def _list_references(agent: Document) -> Iterator[ReferenceField]:
     """Yield an Agent's references to other objects, except for calls to agents in other namespaces."""
     local = (None, agent.ref.namespace)
     return (

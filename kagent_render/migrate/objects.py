@@ -1,7 +1,7 @@
 """Find the kagent objects to migrate, both in their source files and after overlays are applied.
 
 For example, take an Agent in a kustomize base that a staging and a production overlay include. Each overlay
-is a `Unit`. The Agent is one `SourceObject` with two `Build`s, one for each overlay.
+is a `ObjectGroup`. The Agent is one `SourceObject` with two `Build`s, one for each overlay.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
 
 
 @dataclass(eq=False)
-class Unit:
+class ObjectGroup:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
     `key` identifies the same unit before and after the files are edited. It has the project's directory, the
@@ -82,16 +82,16 @@ class Unit:
 
 @dataclass(frozen=True, eq=False)
 class Build:
-    """An object as one `Unit` deploys it. `prefix` and `suffix` are what kustomize added to its name."""
+    """An object as one group deploys it. `prefix` and `suffix` are what kustomize added to its name."""
 
-    unit: Unit
+    unit: ObjectGroup
     document: Document
     prefix: str
     suffix: str
 
     @property
-    def place(self) -> tuple[Unit, str | None, str, str]:
-        """A key that is equal for objects with the same `Unit`, namespace, name prefix and name suffix."""
+    def place(self) -> tuple[ObjectGroup, str | None, str, str]:
+        """A key that is equal for objects with the same group, namespace, name prefix and name suffix."""
         return self.unit, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:
@@ -120,7 +120,7 @@ class SourceObject:
         return self.ref.api_version == OLD_VERSION and self.ref.kind in kinds
 
 
-def read_units(root: Root) -> tuple[Sources, list[Unit]]:
+def read_units(root: Root) -> tuple[Sources, list[ObjectGroup]]:
     """Build a project with a valid configuration, and group its objects by how they are deployed."""
     config = root.config
     assert config is not None
@@ -130,20 +130,24 @@ def read_units(root: Root) -> tuple[Sources, list[Unit]]:
     for entry in sources.entrypoints:
         labels[entry.label] += 1
         documents = [with_default_namespace(document, config.namespace) for document in entry.documents]
-        units.append(Unit((root.directory, entry.label, labels[entry.label]), root, config, entry, documents))
+        units.append(
+            ObjectGroup((root.directory, entry.label, labels[entry.label]), root, config, entry, documents)
+        )
     built = {document.path for unit in units for document in unit.documents}
     plain: defaultdict[str, list[Document]] = defaultdict(list)
     for document in sources.documents:
         if document.path not in built:
             plain[posixpath.dirname(document.path)].append(document)
-    units += [Unit((root.directory, name, 0), root, config, None, found) for name, found in plain.items()]
+    units += [
+        ObjectGroup((root.directory, name, 0), root, config, None, found) for name, found in plain.items()
+    ]
     return sources, units
 
 
 class Catalog:
     """An index of the objects in `units`, by the kind, namespace and name with which they are deployed."""
 
-    def __init__(self, units: Sequence[Unit]) -> None:
+    def __init__(self, units: Sequence[ObjectGroup]) -> None:
         self.units = units
         self._deployed: defaultdict[object, list[tuple[SourceObject, Document]]] = defaultdict(list)
         self._services: dict[Path, Services] = {}
@@ -180,7 +184,7 @@ class Catalog:
         return self._services[root.directory].find_service(name, namespace)
 
 
-def _as_written(unit: Unit, document: Document) -> Document:
+def _as_written(unit: ObjectGroup, document: Document) -> Document:
     """Return an object as its source file has it, without overlays or a default namespace, if possible."""
     if unit.is_chart or not document.ref.group.endswith("kagent.dev"):
         return document

@@ -26,7 +26,7 @@ from kagent_render.manifests.v0 import (
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter
 from kagent_render.migrate.files import Workspace
-from kagent_render.migrate.objects import Catalog, SourceObject, Unit
+from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject
 from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents
 from kagent_render.sources.checkout import KUSTOMIZATION_NAMES
 from kagent_render.sources.selectors import may_select
@@ -58,7 +58,7 @@ def convert_patches(
             workspace.rewrite(path, _Overlay(workspace, path, objects).convert)
 
 
-def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str, Any]]) -> None:
+def add_patches(workspace: Workspace, unit: ObjectGroup, patches: Sequence[Mapping[str, Any]]) -> None:
     """Add `patches` to the kustomization or Flux or Argo CD object that builds `unit`, if possible."""
     entry = unit.entry
     if entry is None or unit.is_chart:

@@ -31,7 +31,7 @@ from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION
 from kagent_render.migrate.files import Workspace, convert_manifests
 from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS, Pinner
 from kagent_render.migrate.losses import blocked, lossy
-from kagent_render.migrate.objects import Catalog, SourceObject, Unit, read_units
+from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
 from kagent_render.migrate.rewrite import Replacement, format_document
 from kagent_render.pipeline.check import prepare_root
@@ -43,11 +43,11 @@ _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
 _OVERLAY_HINT: Final = "remove the kustomize patch or transformer for this object, migrate, then redo it"
 
 _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
-"""The specs of the deployed objects, by `Unit.key`. An object that is defined twice has two specs."""
+"""The specs of the deployed objects, by `ObjectGroup.key`. An object that is defined twice has two specs."""
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Problem:
     """A diagnostic with paths relative to `root`. `source` is the affected object, if known."""
 
     root: Root
@@ -65,7 +65,7 @@ class Migration:
         remaining: The kagent 0.x agents that `edits` does not convert.
     """
 
-    findings: list[Finding]
+    problems: list[Problem]
     edits: list[FileEdit] = field(default_factory=list)
     converted: list[SourceObject] = field(default_factory=list)
     remaining: list[SourceObject] = field(default_factory=list)
@@ -81,30 +81,30 @@ def plan_migration(
         keep_going: Leave out the objects that cannot be converted, instead of converting nothing.
         expand_charts: Replace Helm templates that define 0.x objects with their converted output.
     """
-    roots, units, findings = _open_projects(options)
+    roots, units, problems = _open_projects(options)
     catalog = Catalog(units)
     agents = [source for source in catalog.objects if is_foreign_agent(source.ref.group, source.ref.kind)]
-    findings += _check_unconvertible(agents)
+    problems += _check_unconvertible(agents)
     if not any(agent.is_old("Agent") for agent in agents):
         for root in roots[:1]:
-            findings += [
-                Finding(root, problem)
-                for problem in check_leftover_agents(root, (), {agent.file for agent in agents})
+            problems += [
+                Problem(root, diagnostic)
+                for diagnostic in check_leftover_agents(root, (), {agent.file for agent in agents})
             ]
-        return Migration(findings)
-    settings = [problem for root in roots for problem in _check_settings(root, agents)]
+        return Migration(problems)
+    settings = [diagnostic for root in roots for diagnostic in _check_settings(root, agents)]
     if settings:
-        return Migration([*findings, *settings])
+        return Migration([*problems, *settings])
 
     pinners = {unit.root.directory: Pinner(unit.config, offline=options.offline) for unit in units}
     charts = list(_check_charts(roots, catalog, expand=expand_charts))
-    findings += _errors(charts)
+    problems += _errors(charts)
     skipped = {error.source for error in _errors(charts) if error.source}
     # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
     tolerated = {_fingerprint(error) for error in _compile(roots, options)} if keep_going else set()
     while True:
         conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(roots[0])
-        found = list(_list_findings(conversion))
+        found = list(_list_problems(conversion))
         if not _errors(found):
             found += _edit(workspace, roots, catalog, conversion)
         if not _errors(found):
@@ -114,12 +114,12 @@ def plan_migration(
         if not (keep_going and failed):
             break
         skipped |= failed
-        findings += [error for error in errors if error.source]
-    findings += [*found, *(finding for finding in charts if finding.source in conversion.converted)]
+        problems += [error for error in errors if error.source]
+    problems += [*found, *(problem for problem in charts if problem.source in conversion.converted)]
     remaining = [agent for agent in agents if agent not in conversion.converted]
     if errors or remaining == agents:
-        return Migration(findings)
-    findings += _check_placeholders(conversion)
+        return Migration(problems)
+    problems += _check_placeholders(conversion)
     root, edited = roots[0], workspace.preview(roots[0])
     dependents = (
         *UnbuiltUsers(root, catalog, [edit.path for edit in workspace.edits]).check(),
@@ -128,50 +128,53 @@ def plan_migration(
         *check_selectors(edited.checkout, conversion.converted),
         check_installation(root),
     )
-    findings += [Finding(root, problem) for problem in dependents]
-    if _errors(findings) and not keep_going:
-        return Migration(findings)
+    problems += [Problem(root, diagnostic) for diagnostic in dependents]
+    if _errors(problems) and not keep_going:
+        return Migration(problems)
     for directory in {
         build.unit.root.directory for source in conversion.converted for build in source.builds
     }:
         workspace.rewrite(directory / CONFIG_FILE, _edit_config)
-    return Migration(findings, workspace.edits, list(conversion.converted), remaining)
+    return Migration(problems, workspace.edits, list(conversion.converted), remaining)
 
 
-def _check_unconvertible(agents: Iterable[SourceObject]) -> Iterator[Finding]:
+def _check_unconvertible(agents: Iterable[SourceObject]) -> Iterator[Problem]:
     """Report the 0.x agents whose kind or API version has no conversion."""
     for agent in agents:
         if not agent.is_old("Agent"):
             build = agent.builds[0]
-            for problem in decode_document(build.document).diagnostics:
-                yield Finding(build.unit.root, problem)
+            for diagnostic in decode_document(build.document).diagnostics:
+                yield Problem(build.unit.root, diagnostic)
 
 
-def _list_findings(conversion: Conversion) -> Iterator[Finding]:
-    for source, problems in conversion.findings.items():
-        for build, problem in problems:
-            yield Finding(build.unit.root, problem, source)
+def _list_problems(conversion: Conversion) -> Iterator[Problem]:
+    for source, diagnostics in conversion.problems.items():
+        for build, diagnostic in diagnostics:
+            yield Problem(build.unit.root, diagnostic, source)
 
 
-def _errors(findings: Iterable[Finding]) -> list[Finding]:
-    return [finding for finding in findings if finding.diagnostic.is_error]
+def _errors(problems: Iterable[Problem]) -> list[Problem]:
+    return [problem for problem in problems if problem.diagnostic.is_error]
 
 
-def _fingerprint(finding: Finding) -> object:
-    diagnostic = finding.diagnostic
+def _fingerprint(problem: Problem) -> object:
+    diagnostic = problem.diagnostic
     return (
-        finding.root.directory,
+        problem.root.directory,
         diagnostic.reason,
         diagnostic.object,
         diagnostic.source and diagnostic.source.path,
     )
 
 
-def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Finding]]:
+def _open_projects(options: RunOptions) -> tuple[list[Root], list[ObjectGroup], list[Problem]]:
     """Read the selected projects, and every other project that converting their files would affect."""
     selected = list(map(_switch_target, open_roots(options, nested=True)))
     if invalid := [
-        Finding(root, problem) for root in selected if root.config is None for problem in root.diagnostics
+        Problem(root, diagnostic)
+        for root in selected
+        if root.config is None
+        for diagnostic in root.diagnostics
     ]:
         return [], [], invalid
     top = replace(options, path=selected[0].repository or options.path)
@@ -179,14 +182,16 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Fi
     pending = [(root, *read_units(root)) for root in selected]
     unrelated = [(root, *read_units(root)) for root in map(_switch_target, others) if root.config]
     roots: list[Root] = []
-    units: list[Unit] = []
-    findings: list[Finding] = []
+    units: list[ObjectGroup] = []
+    problems: list[Problem] = []
     while pending:
         root, sources, own = pending.pop(0)
         roots.append(root)
         units += own
-        findings += [
-            Finding(root, problem) for problem in sources.diagnostics if problem.severity is not Severity.INFO
+        problems += [
+            Problem(root, diagnostic)
+            for diagnostic in sources.diagnostics
+            if diagnostic.severity is not Severity.INFO
         ]
         files = {
             unit.resolve(document.path)
@@ -196,7 +201,7 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Fi
         }
         pending += [project for project in unrelated if any(unit.inputs & files for unit in project[2])]
         unrelated = [project for project in unrelated if not any(unit.inputs & files for unit in project[2])]
-    return roots, units, findings
+    return roots, units, problems
 
 
 def _switch_target(root: Root) -> Root:
@@ -218,7 +223,7 @@ def _edit_config(value: Any) -> Replacement | None:
     return Replacement([{**value, "spec": {**value["spec"], "target": CONTROLLER_TARGET}}])
 
 
-def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Finding]:
+def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Problem]:
     """Report the settings that a project's RenderConfig lacks but that new Harnesses need."""
     config = root.config
     own = []
@@ -239,12 +244,12 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
     if missing := ", ".join(f"`spec.{name}`" for name, value in present.items() if not value):
         names = ", ".join(sorted({f"`{agent.ref.name}`" for agent in own}))
         message = f"`kagent-render.yaml` lacks the settings needed to create a Harness for {names}"
-        yield Finding(
+        yield Problem(
             root, config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}")
         )
 
 
-def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
+def _check_placeholders(conversion: Conversion) -> Iterator[Problem]:
     """Warn about each placeholder value that `init` wrote and that would be copied into a new Harness."""
     files: defaultdict[Path, set[str]] = defaultdict(set)
     units = {}
@@ -269,10 +274,10 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
                     f"if that is too late, edit `spec.substrate.{target}` of each Harness in {names}",
                     severity=Severity.WARNING,
                 )
-                yield Finding(unit.root, warning)
+                yield Problem(unit.root, warning)
 
 
-def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> Iterator[Finding]:
+def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> Iterator[Problem]:
     """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
     workspace = Workspace(roots[0])
     sources = [
@@ -304,17 +309,17 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
                 "changing the chart's values will no longer affect this file"
             )
             found = lossy(document, (), message, "put back the template expressions that you still need")
-        yield Finding(source.builds[0].unit.root, found, source)
+        yield Problem(source.builds[0].unit.root, found, source)
 
 
 def _edit(
     workspace: Workspace, roots: Sequence[Root], catalog: Catalog, conversion: Conversion
-) -> Iterator[Finding]:
+) -> Iterator[Problem]:
     """Edit the files in `workspace`, and report the objects that would then be deployed incorrectly."""
     convert_manifests(workspace, conversion.converted)
     convert_patches(workspace, catalog, conversion.converted)
     specs, errors = _build(workspace, roots)
-    patches: defaultdict[Unit, list[dict[str, Any]]] = defaultdict(list)
+    patches: defaultdict[ObjectGroup, list[dict[str, Any]]] = defaultdict(list)
     for source, expected, operations in _compare(specs, conversion):
         if operations:
             unit = expected.build.unit
@@ -336,18 +341,18 @@ def _edit(
         error = blocked(expected.build.document, ("kind",), message, _OVERLAY_HINT)
         if not specs[unit.key]:
             error = replace(error, message=f"`{unit.key[1]}` cannot be built after the conversion")
-        yield Finding(unit.root, error, source)
+        yield Problem(unit.root, error, source)
 
 
-def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Finding]]:
+def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Problem]]:
     """Build the edited files, and return what they deploy and the errors of the builds."""
     specs: _Specs = defaultdict(dict)
     errors = []
     for root in roots:
         sources, units = read_units(workspace.preview(root))
-        for problem in sources.diagnostics:
-            if problem.is_error:
-                errors.append(Finding(root, replace(problem, sensitive=True)))
+        for diagnostic in sources.diagnostics:
+            if diagnostic.is_error:
+                errors.append(Problem(root, replace(diagnostic, sensitive=True)))
         for unit in units:
             for document in unit.documents:
                 specs[unit.key].setdefault(document.ref, []).append(document.value.get("spec"))
@@ -369,7 +374,7 @@ def _compare(
                 yield source, expected, corrections[0] if corrections else []
 
 
-def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion) -> Iterator[Finding]:
+def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion) -> Iterator[Problem]:
     """Report unconverted objects that would change, and Agents that an overlay would stop deleting."""
     converted = {build.document for source in conversion.converted for build in source.builds}
     for unit in catalog.units:
@@ -385,7 +390,7 @@ def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion)
                 changed.append(document.ref)
         for ref in changed:
             message = f"the migration would also change how `{unit.key[1]}` deploys {ref.kind} `{ref.name}`"
-            yield Finding(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
+            yield Problem(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
 
 
 def _deployed_ref(expected: Expectation) -> ObjectRef:
@@ -418,7 +423,7 @@ def _json_patch(path: str, actual: Any, wanted: Any) -> Iterator[dict[str, Any]]
         )
 
 
-def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
+def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Problem]:
     """Compile projects and yield their errors. An error that affects several agents is repeated for each."""
     for root in roots:
         assert root.config is not None
@@ -426,27 +431,27 @@ def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
         diagnostics = list(result.diagnostics)
         for pair in result.pairs:
             diagnostics += pair.diagnostics
-        yield from (Finding(root, problem) for problem in diagnostics if problem.is_error)
+        yield from (Problem(root, diagnostic) for diagnostic in diagnostics if diagnostic.is_error)
 
 
 def _validate(
     workspace: Workspace, roots: Sequence[Root], conversion: Conversion, options: RunOptions
-) -> Iterator[Finding]:
+) -> Iterator[Problem]:
     """Compile the edited projects, and report each error at the 0.x object that causes it."""
     origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {}
     for source, result in conversion.converted.items():
         for expected in result.expected:
             origins[expected.build.unit.root.directory, _deployed_ref(expected)] = source, expected
-    for finding in _compile(map(workspace.preview, roots), options):
-        error, directory = finding.diagnostic, finding.root.directory
+    for problem in _compile(map(workspace.preview, roots), options):
+        error, directory = problem.diagnostic, problem.root.directory
         agent = (
             ObjectRef(NEW_VERSION, "Agent", error.pair.namespace, error.pair.template) if error.pair else None
         )
         origin = origins.get((directory, agent)) or origins.get((directory, error.object))
         if origin is None:
-            yield finding
+            yield problem
             continue
         source, build = origin[0], origin[1].build
         message = f"{error.message} (`{error.field}` of {error.object}, after the conversion)"
         reported = blocked(build.document, ("metadata", "name"), message, "")
-        yield Finding(build.unit.root, replace(reported, reason=error.reason, hint=error.hint), source)
+        yield Problem(build.unit.root, replace(reported, reason=error.reason, hint=error.hint), source)

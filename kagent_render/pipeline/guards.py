@@ -33,7 +33,7 @@ from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.roots import Root, open_commit, open_output
-from kagent_render.pipeline.sync import Comparison, find_locks
+from kagent_render.pipeline.sync import OutputDiff, find_locks
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.discovery import Sources, discover_sources
 from kagent_render.sources.overlays import Kustomizations
@@ -152,13 +152,13 @@ def _read_recent_commits(root: Root, config: RenderConfig) -> Iterator[Sources]:
         yield discover_sources(project, config, checkout=Checkout(project, files, root.repo_path))
 
 
-def find_removed_owners(comparison: Comparison) -> list[Owner]:
+def find_removed_owners(comparison: OutputDiff) -> list[Owner]:
     """List the agents and PlatformAgents whose locks a write would delete."""
     locks = (classify_path(path) for path in comparison.orphaned if path.endswith(f"/{LOCK}"))
     return [lock.owner for lock in locks if lock and lock.owner]
 
 
-def removes_everything(plan: OutputPlan, comparison: Comparison) -> bool:
+def removes_everything(plan: OutputPlan, comparison: OutputDiff) -> bool:
     """Return whether a write would delete the last lock in the output directory."""
     return not plan.owners and not plan.kept and bool(find_removed_owners(comparison))
 

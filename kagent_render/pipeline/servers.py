@@ -12,7 +12,7 @@ from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.credentials import format_command
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpBinding, McpProtocol, McpServer, SecretKeyRef
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.toolpins import ToolPin
 
 _SERVICE_LABEL: Final = "svc"
@@ -80,7 +80,7 @@ def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
         )
 
 
-def _describe(server: McpServer, inventory: Inventory) -> ToolServer:
+def _describe(server: McpServer, inventory: ObjectIndex) -> ToolServer:
     headers: dict[str, str | SecretKeyRef] = {}
     for header in server.headers:
         if not isinstance(value := header.value, ConfigMapKeyRef):

@@ -46,7 +46,7 @@ _REMOVAL_ORDER: Final = (FileRole.KUSTOMIZATION, FileRole.LOCK, FileRole.MANIFES
 
 
 @value_class
-class Comparison:
+class OutputDiff:
     """The differences between an output directory and its expected files, as sorted relative paths.
 
     Attributes:
@@ -78,7 +78,7 @@ class _HashedOutput(Protocol):
     def is_known_equal(self, path: str, content: bytes) -> bool: ...
 
 
-def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
+def compare_output(plan: OutputPlan, output: OutputReader) -> OutputDiff:
     """Compare an output directory with the files that `plan` says it should contain."""
     entries = sorted(output.entries(), key=lambda entry: entry.path)
     planned = plan.files
@@ -93,7 +93,7 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
     blocking = set(_find_blocking(plan, entries))
     unplanned = _classify_unplanned(plan, output, sorted(existing - planned.keys() - blocking))
     others = {entry.path for entry in entries if entry.kind is OutputEntryKind.OTHER} - blocking
-    return Comparison(
+    return OutputDiff(
         missing=tuple(path for path in planned if path not in existing),
         changed=tuple(path for path in present if path not in unchanged),
         unchanged=tuple(path for path in present if path in unchanged),
@@ -130,7 +130,7 @@ def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
 
 
 def report_unmanaged(
-    comparison: Comparison, output: str, severity: Severity = Severity.ERROR
+    comparison: OutputDiff, output: str, severity: Severity = Severity.ERROR
 ) -> list[Diagnostic]:
     """Return an OutputDrift diagnostic for each path in `output` that kagent-render did not create.
 
@@ -227,7 +227,7 @@ def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str
             yield entry.path
 
 
-def write_plan(plan: OutputPlan, output: OutputDirectory) -> Comparison:
+def write_plan(plan: OutputPlan, output: OutputDirectory) -> OutputDiff:
     """Update the directory to contain the files in `plan`, and return how it differed before.
 
     Raises:
@@ -244,7 +244,7 @@ def write_plan(plan: OutputPlan, output: OutputDirectory) -> Comparison:
     return comparison
 
 
-def _write_files(plan: OutputPlan, comparison: Comparison, output: OutputDirectory) -> None:
+def _write_files(plan: OutputPlan, comparison: OutputDiff, output: OutputDirectory) -> None:
     for path in sorted((*comparison.missing, *comparison.changed), key=_write_order):
         temporary = temporary_path(path)
         try:
@@ -265,7 +265,7 @@ def _deepest_first(path: str) -> tuple[int, str]:
     return -path.count("/"), path
 
 
-def _remove_files(comparison: Comparison, output: OutputDirectory) -> None:
+def _remove_files(comparison: OutputDiff, output: OutputDirectory) -> None:
     for path in sorted(comparison.orphaned, key=_removal_order):
         output.remove(path)
     _remove_directories((*comparison.orphaned, *comparison.leftovers), comparison.empty_directories, output)

@@ -27,7 +27,7 @@ from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
 from kagent_render.manifests.packages.package import (
     LockedContent,
@@ -190,7 +190,7 @@ class LocalSkills:
         self._top, self._directories = root.repository, directories
         self._working_copy = WorkingCopy(root)
 
-    def apply(self, inventory: Inventory) -> Inventory:
+    def apply(self, inventory: ObjectIndex) -> ObjectIndex:
         """Return the project's objects with skills replaced. Raise RenderError for an invalid skill."""
         return map_templates(inventory, self._replace)
 

@@ -63,7 +63,7 @@ def diff_cluster(
         if kind is ChangeKind.ADDED:
             gains += (Change(topics.ENTRY_POINT, "", "outside Git", kind, Effect.WIDENS),)
         if gains:
-            subjects.append(Subject(SubjectType.PAIR, f"{agent.namespace}/{agent.name}", "", kind, gains))
+            subjects.append(Subject(SubjectType.AGENT, f"{agent.namespace}/{agent.name}", "", kind, gains))
     ref = SideRef("the cluster (only access is compared)")
     errors = [SideErrors(ref, view.top, list_claim_errors(agents))]
     for project in side.projects.values():
@@ -74,7 +74,7 @@ def diff_cluster(
         side.ref,
         ref,
         tuple(subjects),
-        {SubjectType.PAIR: len(agents) - len(subjects)},
+        {SubjectType.AGENT: len(agents) - len(subjects)},
         tuple(group for group in errors if group.errors),
         unreviewed=tuple(Unreviewed(gap.path, gap.reason, gap.message, gap.remedy) for gap in view.gaps),
         unread=len({gap.path for gap in side.view.gaps}),

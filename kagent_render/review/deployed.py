@@ -151,7 +151,7 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     for root in head.branch_roots():
         note = "kagent-apply would serve this directory unreviewed; keep this file only on an output branch"
         change = unconfirmed(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
-        yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
+        yield Subject(SubjectType.PROJECT, root or ".", root, ChangeKind.ADDED, (change,))
 
 
 def list_output_findings(subjects: Iterable[Subject], projects: Container[str]) -> Iterator[Finding]:
@@ -170,7 +170,7 @@ def list_output_findings(subjects: Iterable[Subject], projects: Container[str]) 
             is_old = any(other.side != HEAD and other.state is caveat.state for other in subject.caveats)
             if caveat.side == HEAD and (subject.kind or not is_old):
                 messages.append(caveat.text)
-        agents = () if subject.type is SubjectType.ROOT else (subject.display_name or subject.name,)
+        agents = () if subject.type is SubjectType.PROJECT else (subject.display_name or subject.name,)
         for message in messages[:1]:
             yield Finding("unread", message, "", agents, "", config_path(subject.root), 1)
 

@@ -324,7 +324,7 @@ class _ReviewBuilder:
             self._add_project(path, base.projects.get(path), head.projects.get(path))
         if changes := compare_controller_roles(base, head) + self._dependencies.compare_installation():
             self._subjects.append(
-                Subject(SubjectType.ROOT, INSTALLATION, "", ChangeKind.CHANGED, tuple(changes))
+                Subject(SubjectType.PROJECT, INSTALLATION, "", ChangeKind.CHANGED, tuple(changes))
             )
         matches = sorted(match_agents(self._old, self._new), key=_order)
         names = AgentNames(
@@ -389,7 +389,7 @@ class _ReviewBuilder:
             changes += find_changed_overlays(*loaders, old_compilation, new_compilation)
             changes += find_changed_entrypoints(old_compilation, new_compilation) if old_compilation else ()
         settings = before.root_subject if before else None, after.root_subject if after else None
-        if subject := compare_subject(SubjectType.ROOT, path or ".", path, *settings, changes):
+        if subject := compare_subject(SubjectType.PROJECT, path or ".", path, *settings, changes):
             self._subjects.append(subject)
 
     def _add_tests(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
@@ -524,4 +524,4 @@ def _order(match: Match) -> tuple[object, ...]:
 
 
 def _subject_type(owner: Owner) -> SubjectType:
-    return SubjectType.PAIR if isinstance(owner, PairRef) else SubjectType.AGENT
+    return SubjectType.AGENT if isinstance(owner, PairRef) else SubjectType.PLATFORM_AGENT

@@ -31,7 +31,7 @@ from kagent_render.compiler.origins import s3_endpoint
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
 from kagent_render.compiler.settings import effective_snapshot_location, effective_worker_pool
-from kagent_render.compiler.targets.base import Setting
+from kagent_render.compiler.targets.base import TargetSetting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import CONTROLLER_TARGET, DEFAULT_OUTPUT, LOCK_ONLY_TARGETS, RenderConfig
@@ -399,9 +399,9 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 def _policy_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     settings = get_target(compiled.target).SETTINGS
-    if Setting.PAUSE_IMAGE in settings:
+    if TargetSetting.PAUSE_IMAGE in settings:
         yield Fact(topics.SUBSTRATE, "", "pause image", policy.pause_image or "")
-    if Setting.RESOURCES in settings:
+    if TargetSetting.RESOURCES in settings:
         pool_namespace = policy.worker_pool_namespace or compiled.harness.namespace
         yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
         yield Fact(topics.HARMLESS, "", "CPU in millicores", str(policy.cpu_millicores))

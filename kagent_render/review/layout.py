@@ -52,7 +52,7 @@ class Block:
 
 def build_blocks(review: Review) -> list[Block]:
     """Return the blocks in display order."""
-    agents = [subject for subject in review.subjects if subject.type is not SubjectType.ROOT]
+    agents = [subject for subject in review.subjects if subject.type is not SubjectType.PROJECT]
     added = [agent for agent in agents if agent.kind is ChangeKind.ADDED]
     removed = [
         agent for agent in agents if agent.kind is ChangeKind.REMOVED and agent.effect is not Effect.WIDENS
@@ -122,11 +122,11 @@ def _describe_findings(review: Review) -> Iterator[Block]:
 
 def format_title(subject: Subject) -> str:
     """Return an unescaped heading, such as `team/helper` or `PlatformAgent team/ops in prod`."""
-    if subject.type is SubjectType.ROOT:
+    if subject.type is SubjectType.PROJECT:
         return (
             INSTALLATION if subject.name == INSTALLATION else f"{subject.root}/kagent-render.yaml".lstrip("/")
         )
-    kind = "PlatformAgent " if subject.type is SubjectType.AGENT else ""
+    kind = "PlatformAgent " if subject.type is SubjectType.PLATFORM_AGENT else ""
     return f"{kind}{subject.display_name or subject.name}" + (f" in {subject.root}" if subject.root else "")
 
 

@@ -113,9 +113,9 @@ def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
 class SubjectType(StrEnum):
     """The kinds of things that a review compares."""
 
-    PAIR = "agent"
-    AGENT = "platform agent"
-    ROOT = "project"
+    AGENT = "agent"
+    PLATFORM_AGENT = "platform agent"
+    PROJECT = "project"
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +184,7 @@ class Subject:
         A new agent always counts as widening. So does a problem that could hide a change, such as a stale
         lock.
         """
-        is_new_agent = self.kind is ChangeKind.ADDED and self.type is not SubjectType.ROOT
+        is_new_agent = self.kind is ChangeKind.ADDED and self.type is not SubjectType.PROJECT
         if (
             self.is_risky
             or self.is_uncertain
@@ -497,7 +497,7 @@ _HEADLINES: Final = {
 
 def _categorize(subject: Subject) -> str:
     """Return the key in `_HEADLINES` under which a subject is counted."""
-    if subject.type is SubjectType.ROOT:
+    if subject.type is SubjectType.PROJECT:
         kind = "project widens" if subject.effect is Effect.WIDENS else "project"
         return "installation" if subject.name == INSTALLATION else kind
     if subject.is_uncertain and not any(change.widens for change in subject.changes):
@@ -530,8 +530,8 @@ JSON_VERSION: Final = 1
 
 def review_to_json(review: Review) -> dict[str, Any]:
     """Convert a review to JSON data. Unchanged agents and PlatformAgents appear only as counts."""
-    roots = [subject for subject in review.subjects if subject.type is SubjectType.ROOT]
-    agents = [subject for subject in review.subjects if subject.type is not SubjectType.ROOT]
+    roots = [subject for subject in review.subjects if subject.type is SubjectType.PROJECT]
+    agents = [subject for subject in review.subjects if subject.type is not SubjectType.PROJECT]
     return {
         "version": JSON_VERSION,
         "verdict": format_verdict(review),
@@ -567,7 +567,7 @@ def _side_to_json(side: SideRef) -> dict[str, Any]:
 def _agent_to_json(agent: Subject) -> dict[str, Any]:
     namespace, *harness, name = agent.name.split("/")
     return {
-        "kind": "Agent" if agent.type is SubjectType.PAIR else "PlatformAgent",
+        "kind": "Agent" if agent.type is SubjectType.AGENT else "PlatformAgent",
         "id": agent.display_name or agent.name,
         "namespace": namespace,
         "name": name,

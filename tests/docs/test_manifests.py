@@ -22,7 +22,7 @@ from kagent_render.manifests.base import StrictModel
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import KIND_VERSIONS, decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.renderconfig import RenderConfigSpec, decode_config
 from kagent_render.manifests.shape import get_shape
@@ -41,7 +41,7 @@ def _parse_examples(text: str) -> list[Document]:
     return documents(*(block.text for block in code_blocks(text, "yaml")))
 
 
-def _decode_examples(text: str) -> Inventory:
+def _decode_examples(text: str) -> ObjectIndex:
     return decode_documents(_parse_examples(text))[0]
 
 

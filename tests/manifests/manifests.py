@@ -11,7 +11,7 @@ from kagent_render.manifests.decoding import decode_document, decode_documents
 
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.manifests.inventory import Inventory
+    from kagent_render.manifests.index import ObjectIndex
 
 
 DIGEST = "sha256:" + "0" * 64
@@ -34,11 +34,11 @@ def documents(text: str, path: str = "agents.yaml") -> list[Document]:
     return [Document(path, item.value, item.locator) for item in read]
 
 
-def decode_text(text: str) -> tuple[Inventory, list[Diagnostic]]:
+def decode_text(text: str) -> tuple[ObjectIndex, list[Diagnostic]]:
     return decode_documents(documents(text))
 
 
-def decode_value(value: dict[str, Any]) -> tuple[Inventory, list[Diagnostic]]:
+def decode_value(value: dict[str, Any]) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Decode one manifest. Its errors stay errors although no agent uses it."""
     decoded = decode_document(Document("value.yaml", value, NullLocator()))
     return decode_documents([decoded.document], lambda _: decoded)[0], decoded.diagnostics

@@ -14,7 +14,7 @@ import pytest
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.pipeline import disk
-from kagent_render.pipeline.sync import Comparison, compare_output
+from kagent_render.pipeline.sync import OutputDiff, compare_output
 from tests.compiler.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.repositories import check, one_file_each, render, write
@@ -203,7 +203,7 @@ def test_interleaved_renders_leave_consistent_output(tmp_path: Path, monkeypatch
 def test_render_tolerates_a_write_right_after_its_comparison(
     tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def compare_then_render(*args: Any) -> Comparison:
+    def compare_then_render(*args: Any) -> OutputDiff:
         comparison = compare_output(*args)
         monkeypatch.setattr("kagent_render.pipeline.drift.compare_output", compare_output)
         render(tmp_path)

@@ -61,7 +61,7 @@ def subject(
     before: SubjectSnapshot | None,
     after: SubjectSnapshot | None,
     name: str = PAIR,
-    subject_type: SubjectType = SubjectType.PAIR,
+    subject_type: SubjectType = SubjectType.AGENT,
 ) -> Subject:
     """Compare two snapshots that are expected to differ."""
     result = compare_subject(subject_type, name, "", before, after)
@@ -71,7 +71,7 @@ def subject(
 
 def review(*subjects: Subject, same: int = 0) -> Review:
     """Build a review with `same` unchanged pairs."""
-    return Review(BASE, HEAD, subjects, {SubjectType.PAIR: same})
+    return Review(BASE, HEAD, subjects, {SubjectType.AGENT: same})
 
 
 def hostile_review(text: str) -> Review:

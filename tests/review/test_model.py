@@ -26,7 +26,7 @@ OLD, NEW = Fact(topics.PROMPT, "", "", "old"), Fact(topics.PROMPT, "", "", "new"
 
 
 def test_identical_snapshots_give_no_subject() -> None:
-    assert compare_subject(SubjectType.PAIR, PAIR, "", side(OLD), side(OLD)) is None
+    assert compare_subject(SubjectType.AGENT, PAIR, "", side(OLD), side(OLD)) is None
 
 
 UNCERTAIN_STATES = [state for state in LockState if state not in (LockState.CURRENT, LockState.OTHER_RELEASE)]
@@ -122,7 +122,7 @@ def test_verdict(snapshot: SnapshotAssertion) -> None:
         "unchanged": review(same=3),
         "every effect": review(added, removed, subject(side(OLD), side(NEW)), same=1),
         "plural": review(removed, removed),
-        "mixed types": review(added, subject(None, side(OLD), "ops/agent", SubjectType.AGENT)),
+        "mixed types": review(added, subject(None, side(OLD), "ops/agent", SubjectType.PLATFORM_AGENT)),
         "upgrade": review(subject(side(OLD, state=LockState.OTHER_RELEASE), side(OLD))),
         "stale lock": review(subject(side(OLD), side(OLD, state=LockState.STALE)), same=1),
     }

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kagent_apply.backends.backend import Backend, DriverContext, Finding, Findings, ListPools
+from kagent_apply.backends.backend import Backend, Diagnoses, Diagnosis, DriverContext, ListPools
 from kagent_apply.backends.channels import Transport, open_async_channel
 from kagent_apply.backends.driver import ActorDriver, ClientTLS, Route
 from kagent_apply.backends.substrate import v1, v1alpha1
@@ -82,7 +82,7 @@ class SubstrateBackend(Backend):
 
     def doctor_checks(
         self, revisions: Mapping[str, PreparedRevision], list_pools: ListPools
-    ) -> Mapping[str, Findings]:
+    ) -> Mapping[str, Diagnoses]:
         """Return the checks of the router, the worker pools and the images."""
         return {
             "router": self._check_router(),
@@ -90,13 +90,13 @@ class SubstrateBackend(Backend):
             "images": _check_images(revisions),
         }
 
-    def _check_router(self) -> Findings:
+    def _check_router(self) -> Diagnoses:
         if self._settings.target == v1alpha1.TARGET:  # Its router cannot forward gRPC, so it is not used.
             return
         if self._router is None:
             raise ConfigError("the address of Substrate's router is not set", "set `--substrate-router`")
         run_on_loop(_connect(self._router))
-        yield Finding("ok", "Substrate's router accepts connections")
+        yield Diagnosis("ok", "Substrate's router accepts connections")
 
 
 def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
@@ -111,11 +111,11 @@ def open_driver(target: str, transport: Transport, router: Route | None = None) 
     )
 
 
-def _check_worker_pools(revisions: Mapping[str, PreparedRevision], list_pools: ListPools) -> Findings:
+def _check_worker_pools(revisions: Mapping[str, PreparedRevision], list_pools: ListPools) -> Diagnoses:
     try:
         pools = list_pools()
     except ApplyError as error:  # `serve` itself does not read WorkerPools.
-        yield Finding("skipped", error.message, "set KUBECONFIG to an account that may list WorkerPools")
+        yield Diagnosis("skipped", error.message, "set KUBECONFIG to an account that may list WorkerPools")
         return
     available = [pool["metadata"].get("labels", {}) for pool in pools if pool["spec"].get("replicas")]
     selectors = {
@@ -126,21 +126,21 @@ def _check_worker_pools(revisions: Mapping[str, PreparedRevision], list_pools: L
     for selector, name in selectors.items():
         labels = ",".join(map("=".join, selector))
         if any(pool_labels.items() >= set(selector) for pool_labels in available):
-            yield Finding("ok", f"a WorkerPool has the labels `{labels}`")
+            yield Diagnosis("ok", f"a WorkerPool has the labels `{labels}`")
         else:
             hint = f"create a WorkerPool with replicas and the labels `{labels}`"
-            yield Finding("failed", f"no WorkerPool with replicas can run agent `{name}`", hint)
+            yield Diagnosis("failed", f"no WorkerPool with replicas can run agent `{name}`", hint)
 
 
-def _check_images(revisions: Mapping[str, PreparedRevision]) -> Findings:
+def _check_images(revisions: Mapping[str, PreparedRevision]) -> Diagnoses:
     placeholders = sorted(
         {image for revision in revisions.values() for image in revision.placeholder_images()}
     )
     for image in placeholders:
         hint = "set your own image and tag, then run `kagent-render upgrade`"
-        yield Finding("failed", f"`{image}` has a placeholder digest (all zeros)", hint)
+        yield Diagnosis("failed", f"`{image}` has a placeholder digest (all zeros)", hint)
     if revisions and not placeholders:
-        yield Finding("ok", "no image has a placeholder digest")
+        yield Diagnosis("ok", "no image has a placeholder digest")
 
 
 async def _connect(route: Route) -> None:

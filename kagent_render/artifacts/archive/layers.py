@@ -62,7 +62,7 @@ def read_layers(layers: Sequence[TarLayer | FileLayer], limits: SizeLimits) -> P
     if packed > limits.archive:
         raise ArchiveError(Violation.ARCHIVE_TOO_LARGE, archive_name=_WHOLE_ARTIFACT)
     meter = SizeMeter(limits, packed)
-    overlay, tree = Overlay(limits), FileTree(limits)
+    overlay, tree = LayeredTree(limits), FileTree(limits)
     for number, layer in enumerate(layers, 1):
         with _attribute_errors_to(f"layer {number}"):
             overlay.apply(_read_layer(layer, overlay, limits, meter))
@@ -72,7 +72,7 @@ def read_layers(layers: Sequence[TarLayer | FileLayer], limits: SizeLimits) -> P
 
 
 def _read_layer(
-    layer: TarLayer | FileLayer, overlay: Overlay, limits: SizeLimits, meter: SizeMeter
+    layer: TarLayer | FileLayer, overlay: LayeredTree, limits: SizeLimits, meter: SizeMeter
 ) -> FileTree:
     tree = FileTree(limits, overlay.find_file)
     if isinstance(layer, TarLayer):
@@ -108,7 +108,7 @@ def _attribute_errors_to(archive_name: str) -> Iterator[None]:
         ) from None
 
 
-class Overlay:
+class LayeredTree:
     """The file system that results from the layers applied so far."""
 
     def __init__(self, limits: SizeLimits) -> None:

@@ -43,7 +43,7 @@ _FINGERPRINT: Final = "kagentRender/v1"
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class LocatedDiagnostic:
     """A diagnostic with a location relative to the top of the Git repository."""
 
     diagnostic: Diagnostic
@@ -73,14 +73,14 @@ def truncate(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
     return text if len(text) <= max_length else f"{text[: max_length - 1]}…"
 
 
-def sort_by_severity(findings: Iterable[Finding]) -> list[Finding]:
+def sort_by_severity(findings: Iterable[LocatedDiagnostic]) -> list[LocatedDiagnostic]:
     """Sort findings by severity, errors first, and then by location."""
     return sorted(
         findings, key=lambda finding: (_RANKS.index(finding.diagnostic.severity), *_position_key(finding))
     )
 
 
-def compute_fingerprints(findings: Sequence[Finding]) -> list[str]:
+def compute_fingerprints(findings: Sequence[LocatedDiagnostic]) -> list[str]:
     """Return a unique ID for each diagnostic, by which CI systems recognize it in later reports.
 
     The ID does not depend on the line number or message, because unrelated edits can change those.
@@ -95,25 +95,25 @@ def compute_fingerprints(findings: Sequence[Finding]) -> list[str]:
     return fingerprints
 
 
-def _fingerprint_input(finding: Finding) -> str:
+def _fingerprint_input(finding: LocatedDiagnostic) -> str:
     diagnostic = finding.diagnostic
     ref, pair = diagnostic.object, diagnostic.pair
     parts = [diagnostic.reason.value, finding.path, diagnostic.field, str(pair) if pair else None]
     return json.dumps([*parts, [ref.group, ref.kind, ref.namespace, ref.name] if ref else None])
 
 
-def _position_key(finding: Finding) -> tuple[str, int, int, str, str]:
+def _position_key(finding: LocatedDiagnostic) -> tuple[str, int, int, str, str]:
     diagnostic = finding.diagnostic
     return finding.path, finding.line, finding.column, diagnostic.reason.value, diagnostic.message
 
 
-def format_github(findings: Iterable[Finding]) -> str:
+def format_github(findings: Iterable[LocatedDiagnostic]) -> str:
     """Format diagnostics as GitHub Actions annotations.
 
     GitHub displays a limited number of annotations, so the output also says how many did not fit.
     """
     shown: list[str] = []
-    omitted: list[Finding] = []
+    omitted: list[LocatedDiagnostic] = []
     written: Counter[Severity] = Counter()
     for finding in sort_by_severity(findings):
         severity = finding.diagnostic.severity
@@ -133,7 +133,7 @@ def escape_workflow_commands(text: str) -> str:
     return printable(text).replace("##[", "##\N{REPLACEMENT CHARACTER}[").replace("::", ":\u200b:")
 
 
-def _format_workflow_command(finding: Finding) -> str:
+def _format_workflow_command(finding: LocatedDiagnostic) -> str:
     diagnostic = finding.diagnostic
     properties = {
         "file": printable(finding.path),
@@ -146,7 +146,7 @@ def _format_workflow_command(finding: Finding) -> str:
     return f"::{_GITHUB_COMMANDS[diagnostic.severity]} {text}::{_escape_data(finding.message + hint)}"
 
 
-def _format_title(finding: Finding) -> str:
+def _format_title(finding: LocatedDiagnostic) -> str:
     ref = finding.diagnostic.object
     suffix = f" in {ref}" if ref is not None and ref.kind else ""
     return printable(f"{finding.diagnostic.reason}{suffix}")
@@ -160,7 +160,7 @@ def _escape_property(text: str) -> str:
     return _escape_data(text).replace(":", "%3A").replace(",", "%2C")
 
 
-def format_gitlab(findings: Iterable[Finding]) -> str:
+def format_gitlab(findings: Iterable[LocatedDiagnostic]) -> str:
     """Format findings as a GitLab Code Quality report."""
     ordered = sort_by_severity(findings)
     entries = [
@@ -170,7 +170,7 @@ def format_gitlab(findings: Iterable[Finding]) -> str:
     return json.dumps(entries, indent=2, ensure_ascii=False) + "\n"
 
 
-def _gitlab_entry(finding: Finding, fingerprint: str) -> dict[str, Any]:
+def _gitlab_entry(finding: LocatedDiagnostic, fingerprint: str) -> dict[str, Any]:
     return {
         "description": finding.text,
         "check_name": finding.diagnostic.reason.value,
@@ -180,7 +180,7 @@ def _gitlab_entry(finding: Finding, fingerprint: str) -> dict[str, Any]:
     }
 
 
-def _gitlab_severity(finding: Finding) -> str:
+def _gitlab_severity(finding: LocatedDiagnostic) -> str:
     """Return the GitLab Code Quality severity of a finding.
 
     An invalid `kagent-render.yaml` is a `blocker`, because it prevents all other checks.
@@ -206,7 +206,7 @@ def load_explanations() -> dict[Reason, ReasonExplanation]:
 
 
 def format_sarif(
-    findings: Iterable[Finding], explanations: Mapping[Reason, ReasonExplanation], version: str
+    findings: Iterable[LocatedDiagnostic], explanations: Mapping[Reason, ReasonExplanation], version: str
 ) -> str:
     """Format findings as a SARIF 2.1.0 log."""
     ordered = sort_by_severity(findings)
@@ -240,7 +240,7 @@ def _sarif_rule(reason: Reason, explanation: ReasonExplanation) -> dict[str, Any
     }
 
 
-def _sarif_invocation(findings: Sequence[Finding]) -> dict[str, Any]:
+def _sarif_invocation(findings: Sequence[LocatedDiagnostic]) -> dict[str, Any]:
     """Build SARIF's `invocation` object: whether the command succeeded and how many results were omitted."""
     errors = (finding.diagnostic for finding in findings if finding.diagnostic.is_error)
     invocation: dict[str, Any] = {
@@ -253,7 +253,7 @@ def _sarif_invocation(findings: Sequence[Finding]) -> dict[str, Any]:
     return invocation
 
 
-def _sarif_result(finding: Finding, reasons: Sequence[Reason], fingerprint: str) -> dict[str, Any]:
+def _sarif_result(finding: LocatedDiagnostic, reasons: Sequence[Reason], fingerprint: str) -> dict[str, Any]:
     diagnostic = finding.diagnostic
     result = {
         "ruleId": diagnostic.reason.value,
@@ -268,7 +268,7 @@ def _sarif_result(finding: Finding, reasons: Sequence[Reason], fingerprint: str)
     return result
 
 
-def _sarif_location(finding: Finding) -> dict[str, Any]:
+def _sarif_location(finding: LocatedDiagnostic) -> dict[str, Any]:
     location: dict[str, Any] = {
         "physicalLocation": {
             "artifactLocation": {"uri": quote(finding.path, errors="replace"), "uriBaseId": _SARIF_BASE},
@@ -281,7 +281,7 @@ def _sarif_location(finding: Finding) -> dict[str, Any]:
     return location
 
 
-def _logical_locations(finding: Finding) -> Iterable[dict[str, str]]:
+def _logical_locations(finding: LocatedDiagnostic) -> Iterable[dict[str, str]]:
     """Yield the Kubernetes object and the field that a finding refers to."""
     ref, field = finding.diagnostic.object, finding.diagnostic.field
     parts = (ref.api_version, ref.kind, ref.namespace, ref.name) if ref is not None else ()

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kagent_render.common.diagnostics.ci import Finding, sort_by_severity, truncate
+from kagent_render.common.diagnostics.ci import LocatedDiagnostic, sort_by_severity, truncate
 from kagent_render.common.diagnostics.text import format_counts, printable
 from kagent_render.common.diagnostics.wording import plural
 
@@ -33,7 +33,7 @@ _PLAIN: Final = re.compile(
 
 
 def format_markdown_report(
-    findings: Iterable[Finding], summaries: Sequence[str], size: int = MAX_COMMENT_BYTES
+    findings: Iterable[LocatedDiagnostic], summaries: Sequence[str], size: int = MAX_COMMENT_BYTES
 ) -> str:
     """Format project summaries and a table of findings in at most `size` bytes of UTF-8.
 
@@ -86,7 +86,7 @@ def _escape_words(text: str) -> str:
     return f"{' ' if before else ''}{words}{' ' if after and words else ''}"
 
 
-def _format_row(finding: Finding) -> str:
+def _format_row(finding: LocatedDiagnostic) -> str:
     diagnostic = finding.diagnostic
     location = code_span(f"{truncate(finding.path, _MAX_SUMMARY_LENGTH)}:{finding.line}")
     hint = f"<br>hint: {escape_prose(finding.hint)}" if finding.hint else ""
@@ -94,7 +94,7 @@ def _format_row(finding: Finding) -> str:
     return f"| {location} | {diagnostic.severity} {code_span(diagnostic.reason)} | {message}{hint} |"
 
 
-def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
+def _format_omitted_findings(findings: Sequence[LocatedDiagnostic]) -> list[str]:
     if not findings:
         return []
     return [
@@ -117,5 +117,5 @@ def _count_bytes(lines: Iterable[str]) -> int:
     return sum(len(line.encode()) + 1 for line in lines)
 
 
-def _by_file(finding: Finding) -> tuple[str, int, int]:
+def _by_file(finding: LocatedDiagnostic) -> tuple[str, int, int]:
     return finding.path, finding.line, finding.column

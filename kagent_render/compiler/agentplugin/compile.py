@@ -55,7 +55,7 @@ from kagent_render.compiler.agentplugin.status import (
     volume_name,
 )
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, Secret
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import suggest_kind
 from kagent_render.manifests.packages.errors import ArtifactError
 
@@ -71,7 +71,7 @@ _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 
 def compile_platform_agents(
     documents: Sequence[Document],
-    inventory: Inventory,
+    inventory: ObjectIndex,
     kube_version: str | None,
     resolve: Callable[[Sequence[str]], ResolvedImages],
     rejected: Collection[ObjectRef | None] = (),
@@ -190,7 +190,7 @@ def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
 
 
 def _find_blocked(
-    documents: Sequence[Document], inventory: Inventory, *, unreadable_sources: bool
+    documents: Sequence[Document], inventory: ObjectIndex, *, unreadable_sources: bool
 ) -> set[PlatformAgentRef]:
     """Return the PlatformAgents to skip: invalid ones, and those that an invalid plugin may reference."""
     known = {*map(_agent_ref, inventory.platform_agents.values())}
@@ -207,7 +207,7 @@ def _find_blocked(
     return blocked
 
 
-def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
+def _is_broken_plugin(document: Document, inventory: ObjectIndex) -> bool:
     """Return whether a document looks like an AgentPlugin but failed validation."""
     ref = document.ref
     return (

@@ -208,7 +208,7 @@ class TrackedValue:
 
 
 @dataclass(frozen=True, slots=True)
-class Replacement:
+class OverwrittenValue:
     """A config value at the key path `path` that a plugin overwrote while the configs were merged."""
 
     path: FieldPath
@@ -236,7 +236,7 @@ def track_value(value: Any, writer: str) -> TrackedValue:
 
 def merge_tracked(
     base: dict[str, TrackedValue], extra: Mapping[str, Any], writer: str, path: FieldPath = ()
-) -> Iterator[Replacement]:
+) -> Iterator[OverwrittenValue]:
     """Merge `extra` into `base` in place, and yield each overwritten value.
 
     The merge happens as the iterator is consumed.
@@ -249,7 +249,7 @@ def merge_tracked(
             existing.value.extend(value)
         else:
             if existing is not None and not _is_same(existing, value):
-                yield Replacement((*path, key), existing)
+                yield OverwrittenValue((*path, key), existing)
             base[key] = track_value(value, writer)
 
 
@@ -298,7 +298,7 @@ def _check_config(plugin: AgentPlugin, config: PluginConfig, base: Mapping[str, 
 
 
 def _check_replacements(
-    plugin: AgentPlugin, replaced: Sequence[Replacement], nulls: Sequence[FieldPath]
+    plugin: AgentPlugin, replaced: Sequence[OverwrittenValue], nulls: Sequence[FieldPath]
 ) -> Iterator[Diagnostic]:
     erasing = [replacement for replacement in replaced if replacement.erases]
     if erasing:
@@ -386,7 +386,7 @@ def _report_dropped(plugin: AgentPlugin, keys: Sequence[str]) -> Diagnostic:
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_DROPPED, message, hint, position)
 
 
-def _report_erased(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> Diagnostic:
+def _report_erased(plugin: AgentPlugin, replacements: Sequence[OverwrittenValue]) -> Diagnostic:
     losses = [_describe_loss(replacement) for replacement in replacements[:_MAX_LOSSES_SHOWN]]
     more = len(replacements) - len(losses)
     message = "; ".join(losses) + (f"; and {more:,} more" if more else "")
@@ -402,7 +402,7 @@ def _report_nulls(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic
     return _config_warning(plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, paths)
 
 
-def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> Diagnostic:
+def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[OverwrittenValue]) -> Diagnostic:
     paths = format_paths([replacement.path for replacement in replacements])
     writers = list(dict.fromkeys(replacement.earlier.writer for replacement in replacements))
     message = (
@@ -441,7 +441,7 @@ def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnos
     return _config_warning(plugin, Reason.PLUGIN_NOT_SERVED, message, hint, paths)
 
 
-def _describe_loss(replacement: Replacement) -> str:
+def _describe_loss(replacement: OverwrittenValue) -> str:
     value, path = replacement.earlier.value, format_paths([replacement.path])
     kind, lost = ("mapping", format_names(list(value))) if isinstance(value, dict) else ("list", "the items")
     writers = [f"plugin `{writer}`" if writer else "the operator" for writer in replacement.writers]

@@ -55,7 +55,7 @@ _PLUGIN = "AgentPlugin"
 
 
 @dataclass(frozen=True, slots=True)
-class LockedAgent:
+class LockedPlatformAgent:
     """A PlatformAgent's entry in its lock: digests of its spec, and annotations that affect the output."""
 
     api_version: str
@@ -112,7 +112,7 @@ class AgentLock:
 
     namespace: str
     upstream: str
-    agent: LockedAgent
+    agent: LockedPlatformAgent
     image_volumes: LockedImageVolumes
     plugins: tuple[LockedPlugin, ...]
     config: Mapping[str, str]
@@ -151,11 +151,11 @@ def pin_agent(
     )
 
 
-def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedAgent:
+def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedPlatformAgent:
     annotations = {
         name: value for name, value in agent.annotations.items() if name == IMAGE_VOLUMES_ANNOTATION
     }
-    return LockedAgent(
+    return LockedPlatformAgent(
         agent.ref.api_version,
         agent.name,
         digests.by_ref[agent.ref],
@@ -204,7 +204,7 @@ class _AgentSpec(LockSection):
     """The `spec` of a PlatformAgent lock, in file order."""
 
     upstream: str
-    agent: LockedAgent
+    agent: LockedPlatformAgent
     image_volumes: LockedImageVolumes
     plugins: Annotated[tuple[LockedPlugin, ...], sorted_by("name")]
     config: Annotated[tuple[_KeyDigest, ...], sorted_by("key")]

@@ -14,7 +14,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, PluginEnvVar
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.packages.errors import ArtifactError
 
 DEFAULT_PROFILE: Final = "default"
@@ -249,7 +249,7 @@ class PlatformAgents:
         return [error for outcome in self.outcomes for error in outcome.errors]
 
 
-def has_platform_agents(inventory: Inventory) -> bool:
+def has_platform_agents(inventory: ObjectIndex) -> bool:
     """Return whether the project defines any PlatformAgent or AgentPlugin, even an invalid one."""
     kinds = ("AgentPlugin", "PlatformAgent")
     return bool(

@@ -21,7 +21,7 @@ from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Harness, ManifestObject
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
 
@@ -125,11 +125,11 @@ class DigestedInventory:
     `inventory.broken`.
     """
 
-    inventory: Inventory
+    inventory: ObjectIndex
     digests: SpecDigests
 
 
-def digest_specs(inventory: Inventory) -> tuple[DigestedInventory, list[Diagnostic]]:
+def digest_specs(inventory: ObjectIndex) -> tuple[DigestedInventory, list[Diagnostic]]:
     """Digest every object's spec, and report values that canonical JSON cannot represent."""
     digests: dict[ObjectRef, str] = {}
     broken: set[tuple[str, str, str]] = set()
@@ -145,7 +145,7 @@ def digest_specs(inventory: Inventory) -> tuple[DigestedInventory, list[Diagnost
     return DigestedInventory(inventory, SpecDigests(digests)), diagnostics
 
 
-def _objects_with_spec(inventory: Inventory) -> Iterator[ManifestObject]:
+def _objects_with_spec(inventory: ObjectIndex) -> Iterator[ManifestObject]:
     yield from inventory.agents.values()
     yield from inventory.egress_policies.values()
     yield from inventory.harnesses.values()

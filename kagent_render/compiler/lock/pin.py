@@ -34,7 +34,7 @@ from kagent_render.compiler.lock.model import (
 )
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.resolve import ResolvedTemplate, UsedInput
-from kagent_render.compiler.targets.base import Manifest, Setting
+from kagent_render.compiler.targets.base import Manifest, TargetSetting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
@@ -171,9 +171,9 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
     harness = bundle.harness
     yield "spec.controller.name", policy.controller_name
     yield "spec.controller.namespace", policy.controller_namespace
-    if Setting.PAUSE_IMAGE in get_target(policy.target).SETTINGS:
+    if TargetSetting.PAUSE_IMAGE in get_target(policy.target).SETTINGS:
         yield "spec.substrate.pauseImage", policy.pause_image
-    if Setting.RESOURCES in get_target(policy.target).SETTINGS:
+    if TargetSetting.RESOURCES in get_target(policy.target).SETTINGS:
         yield "spec.substrate.resources", f"{policy.cpu_millicores}m {policy.memory_bytes}"
         yield "spec.substrate.workerPoolNamespace", policy.worker_pool_namespace
         yield "spec.substrate.previewGates", "" if policy.omit_snapshot_location else SNAPSHOT_LOCATION_GATE

@@ -17,8 +17,8 @@ from kagent_render.compiler.targets.base import (
     BuiltManifest,
     EnvLimits,
     Identity,
-    Setting,
     SettingProblem,
+    TargetSetting,
     actor_template_name,
     argument_problem,
     check_env_limits,
@@ -46,12 +46,12 @@ _PROTECTION = {
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 
-SETTINGS: Mapping[Setting, str] = {
-    Setting.PAUSE_IMAGE: "spec.pauseImage",
-    Setting.IMAGE: f"{CONTAINER}.image",
-    Setting.COMMAND: f"{CONTAINER}.command",
-    Setting.WORKER_POOL: "spec.workerSelector.matchLabels",
-    Setting.SNAPSHOT_LOCATION: "spec.snapshotsConfig.location",
+SETTINGS: Mapping[TargetSetting, str] = {
+    TargetSetting.PAUSE_IMAGE: "spec.pauseImage",
+    TargetSetting.IMAGE: f"{CONTAINER}.image",
+    TargetSetting.COMMAND: f"{CONTAINER}.command",
+    TargetSetting.WORKER_POOL: "spec.workerSelector.matchLabels",
+    TargetSetting.SNAPSHOT_LOCATION: "spec.snapshotsConfig.location",
 }
 FIXED: Mapping[str, Any] = {
     "spec.sandboxClass": "gvisor",
@@ -181,6 +181,6 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     return check_env_limits(_LIMITS, env, documents)
 
 
-def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
+def setting_problem(setting: TargetSetting, text: str) -> SettingProblem | None:
     """Explain why this target rejects a value for a setting such as the command, or return None."""
     return argument_problem(setting, text)

@@ -19,8 +19,8 @@ from kagent_render.compiler.targets.base import (
     BuiltManifest,
     EnvLimits,
     Identity,
-    Setting,
     SettingProblem,
+    TargetSetting,
     actor_template_name,
     argument_problem,
     check_env_limits,
@@ -61,27 +61,27 @@ MAX_NAME = 256
 _DEFAULT_PROBE_SECONDS = 30
 
 CONTAINER = "containers[0]"
-SETTINGS: Mapping[Setting, str] = {
-    Setting.IMAGE: f"{CONTAINER}.image",
-    Setting.COMMAND: f"{CONTAINER}.command",
-    Setting.ARGS: f"{CONTAINER}.args",
-    Setting.RESOURCES: "resources.limits",
-    Setting.WORKER_POOL: "workerSelector.matchLabels",
-    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
+SETTINGS: Mapping[TargetSetting, str] = {
+    TargetSetting.IMAGE: f"{CONTAINER}.image",
+    TargetSetting.COMMAND: f"{CONTAINER}.command",
+    TargetSetting.ARGS: f"{CONTAINER}.args",
+    TargetSetting.RESOURCES: "resources.limits",
+    TargetSetting.WORKER_POOL: "workerSelector.matchLabels",
+    TargetSetting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
 }
 
 PINNED_IMAGE = re.compile(r"[A-Za-z0-9._:/\[\]-]+@sha256:[0-9a-f]{64}")
 _LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[A-Za-z0-9._:-]+(/(?!(?i:atespaces)(/|$))[A-Za-z0-9_-]+)*/?")
 
 _MAX_LENGTHS = {
-    Setting.IMAGE: 512,
-    Setting.COMMAND: 4096,
-    Setting.ARGS: 4096,
-    Setting.SNAPSHOT_LOCATION: 1024,
+    TargetSetting.IMAGE: 512,
+    TargetSetting.COMMAND: 4096,
+    TargetSetting.ARGS: 4096,
+    TargetSetting.SNAPSHOT_LOCATION: 1024,
 }
 _FORMATS = {
-    Setting.IMAGE: (PINNED_IMAGE, "an image reference pinned by `@sha256:` and 64 hex digits"),
-    Setting.SNAPSHOT_LOCATION: (
+    TargetSetting.IMAGE: (PINNED_IMAGE, "an image reference pinned by `@sha256:` and 64 hex digits"),
+    TargetSetting.SNAPSHOT_LOCATION: (
         _LOCATION,
         "a URI such as `s3://BUCKET/PREFIX`, whose path segments contain only letters, digits, `_` and"
         " `-` and are not `atespaces`",
@@ -172,9 +172,9 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     )
 
 
-def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
+def setting_problem(setting: TargetSetting, text: str) -> SettingProblem | None:
     """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
-    if setting is Setting.IMAGE and STOCK_IMAGE.search(text):
+    if setting is TargetSetting.IMAGE and STOCK_IMAGE.search(text):
         return SettingProblem(
             "this is one of kagent's own runtime images, which cannot start without kagent's controller",
             "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
@@ -182,9 +182,9 @@ def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
     return substrate_problem(setting, text)
 
 
-def substrate_problem(setting: Setting, text: str) -> SettingProblem | None:
+def substrate_problem(setting: TargetSetting, text: str) -> SettingProblem | None:
     """Explain why Substrate 1.0 rejects `text` as the value of a setting, or return None."""
-    if setting is Setting.WORKER_POOL:
+    if setting is TargetSetting.WORKER_POOL:
         message = "Substrate selects the worker pool by label, but this name is not a valid label value"
         return (
             None

@@ -45,7 +45,7 @@ Identity = tuple[str, str, str, str]
 """The namespace, Harness, top AgentTemplate and sub-agent path that identify an ActorTemplate."""
 
 
-class Setting(StrEnum):
+class TargetSetting(StrEnum):
     """An ActorTemplate value that comes from a Harness or RenderConfig."""
 
     PAUSE_IMAGE = "pause image"
@@ -73,7 +73,7 @@ class Target(Protocol):
     INJECTS_CREDENTIALS: bool
     """Whether containers get placeholders, which the egress gateway replaces with credentials."""
 
-    SETTINGS: Mapping[Setting, str]
+    SETTINGS: Mapping[TargetSetting, str]
     """The path in an ActorTemplate of each configurable value, such as the image."""
 
     RESERVED: Mapping[str, str]
@@ -92,7 +92,7 @@ class Target(Protocol):
         """
         ...
 
-    def setting_problem(self, setting: Setting, text: str) -> SettingProblem | None:
+    def setting_problem(self, setting: TargetSetting, text: str) -> SettingProblem | None:
         """Explain why this target rejects a value for a setting such as the image, or return None."""
         ...
 
@@ -303,9 +303,9 @@ def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Dia
     )
 
 
-def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
+def argument_problem(setting: TargetSetting, text: str) -> SettingProblem | None:
     """Explain why a command line argument cannot go into a manifest or to a process, or return None."""
-    if setting in (Setting.COMMAND, Setting.ARGS) and _FORBIDDEN_CHARACTER.search(text):
+    if setting in (TargetSetting.COMMAND, TargetSetting.ARGS) and _FORBIDDEN_CHARACTER.search(text):
         return SettingProblem(f"the {setting} contains a control character", "remove the character")
     return None
 

@@ -14,7 +14,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.targets import ateapi_v1
-from kagent_render.compiler.targets.base import EnvLimits, Setting, check_env_limits
+from kagent_render.compiler.targets.base import EnvLimits, TargetSetting, check_env_limits
 from kagent_render.manifests.config import CONTROLLER_TARGET
 from kagent_render.manifests.hub import KAGENT_V1, ManifestObject
 
@@ -22,12 +22,12 @@ TARGET = CONTROLLER_TARGET
 INJECTS_CREDENTIALS = True
 
 # There is no manifest, so only the keys of `SETTINGS` matter.
-SETTINGS: Mapping[Setting, str] = {
-    Setting.IMAGE: "image",
-    Setting.COMMAND: "command",
-    Setting.ARGS: "args",
-    Setting.WORKER_POOL: "workerPool",
-    Setting.SNAPSHOT_LOCATION: "snapshotLocation",
+SETTINGS: Mapping[TargetSetting, str] = {
+    TargetSetting.IMAGE: "image",
+    TargetSetting.COMMAND: "command",
+    TargetSetting.ARGS: "args",
+    TargetSetting.WORKER_POOL: "workerPool",
+    TargetSetting.SNAPSHOT_LOCATION: "snapshotLocation",
 }
 VARIABLES: tuple[EnvVar, ...] = ()
 RESERVED: Mapping[str, str] = {

@@ -31,7 +31,7 @@ from kagent_render.manifests.hub import (
     LabelRequirement,
     LabelSelector,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
 """The maximum number of diagnostics per agent. Cycles among a few templates can produce thousands."""
@@ -41,7 +41,7 @@ _MAX_LISTED_VALUES = 3
 
 
 @value_class
-class Candidate:
+class DeclaredAgent:
     """An agent that the manifests declare, before it is validated.
 
     Attributes:
@@ -96,7 +96,7 @@ class PairGraph:
         blocked: Whether the agent depends on an invalid manifest.
     """
 
-    candidate: Candidate
+    candidate: DeclaredAgent
     tree: AgentTree | None
     boundaries: tuple[Boundary, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -109,7 +109,7 @@ class PairGraph:
 
 
 def resolve_pairs(
-    inventory: Inventory,
+    inventory: ObjectIndex,
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[PairGraph]:
@@ -121,7 +121,7 @@ def resolve_pairs(
     ]
 
 
-def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
+def resolve_pair(candidate: DeclaredAgent, namespace: Namespace) -> PairGraph:
     """Build an agent's tree of sub-agents and collect its structural errors, such as cycles."""
     agent = candidate.agent
     agent_errors = (
@@ -150,10 +150,10 @@ def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
 
 
 def find_candidates(
-    inventory: Inventory,
+    inventory: ObjectIndex,
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
-) -> list[Candidate]:
+) -> list[DeclaredAgent]:
     """List the declared agents in sorted order, even if their Harness or template is invalid.
 
     A template that sets `spec.harnesses.include` gives one agent per Harness in that list. Any other template
@@ -167,7 +167,7 @@ def find_candidates(
     for harness in broken_harnesses:
         invalid_harnesses[harness.namespace].append(harness)
     namespaces = split_namespaces(inventory)
-    candidates: dict[PairRef, Candidate] = {}
+    candidates: dict[PairRef, DeclaredAgent] = {}
     for name in {*namespaces, *invalid_templates}:
         namespace = namespaces.get(name, Namespace())
         for candidate in _find_in_namespace(
@@ -183,7 +183,7 @@ def find_candidates(
     return [candidates[pair] for pair in sorted(candidates)]
 
 
-def _find_agent_candidate(agent: Agent, namespace: Namespace) -> Candidate:
+def _find_agent_candidate(agent: Agent, namespace: Namespace) -> DeclaredAgent:
     source = agent.template
     blocked = agent.harness in namespace.broken_harnesses
     if isinstance(source, str):
@@ -191,7 +191,7 @@ def _find_agent_candidate(agent: Agent, namespace: Namespace) -> Candidate:
     else:
         template = source
     pair = PairRef(agent.namespace, agent.harness, agent.name)
-    return Candidate(pair, template, namespace.harnesses.get(agent.harness), blocked=blocked, agent=agent)
+    return DeclaredAgent(pair, template, namespace.harnesses.get(agent.harness), blocked=blocked, agent=agent)
 
 
 def _check_agent(agent: Agent, namespace: Namespace) -> Iterator[Diagnostic]:
@@ -223,14 +223,14 @@ def _reference_not_found(
 
 def _find_in_namespace(
     name: str, namespace: Namespace, broken: list[BrokenTemplate], broken_harnesses: list[BrokenHarness]
-) -> Iterator[Candidate]:
+) -> Iterator[DeclaredAgent]:
     admission = _SelectorIndex((*namespace.harnesses.values(), *broken_harnesses))
     for template in namespace.templates.values():
         if template.is_v1:
             continue
         invalid = template.name in namespace.broken_templates
         for include, harness in _select_harnesses(template.harnesses, template.labels, admission):
-            yield Candidate(
+            yield DeclaredAgent(
                 PairRef(name, harness, template.name),
                 template,
                 namespace.harnesses.get(harness),
@@ -242,7 +242,7 @@ def _find_in_namespace(
             invalid_template.includes, invalid_template.labels, admission
         ):
             pair = PairRef(name, harness, invalid_template.name)
-            yield Candidate(pair, None, namespace.harnesses.get(harness), include, blocked=True)
+            yield DeclaredAgent(pair, None, namespace.harnesses.get(harness), include, blocked=True)
 
 
 def _select_harnesses(
@@ -279,7 +279,7 @@ def _index_keys(harness: Harness | BrokenHarness) -> set[tuple[str, str] | None]
     return {None}
 
 
-def check_acceptance(candidate: Candidate, tree: AgentTree, namespace: Namespace) -> Iterator[Diagnostic]:
+def check_acceptance(candidate: DeclaredAgent, tree: AgentTree, namespace: Namespace) -> Iterator[Diagnostic]:
     """Check that the Harness exists and that its selector matches every template in the tree.
 
     In v1alpha2, each template must also list the Harness in `spec.harnesses.include`.
@@ -299,7 +299,7 @@ def _first_node_per_template(tree: AgentTree) -> list[AgentNode]:
     return list({node.template.key: node for node in reversed(tree.nodes)}.values())[::-1]
 
 
-def _harness_not_found(candidate: Candidate, template: AgentTemplate, namespace: Namespace) -> Diagnostic:
+def _harness_not_found(candidate: DeclaredAgent, template: AgentTemplate, namespace: Namespace) -> Diagnostic:
     pair = candidate.pair
     others = [name for name in namespace.harness_names if name not in (template.harnesses or ())]
     suggestion = suggest_sorted_name(pair.harness, others)

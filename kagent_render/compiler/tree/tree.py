@@ -12,7 +12,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import Agent, AgentBinding, AgentTemplate, Harness, Isolation
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 _T = TypeVar("_T")
 
@@ -35,7 +35,7 @@ class Namespace:
     broken_templates: frozenset[str] = frozenset()
 
 
-def split_namespaces(inventory: Inventory) -> dict[str, Namespace]:
+def split_namespaces(inventory: ObjectIndex) -> dict[str, Namespace]:
     """Group a project's Harnesses and AgentTemplates by namespace, sorted by name."""
     harnesses = _by_namespace(inventory.harnesses)
     templates = _by_namespace(inventory.templates)
@@ -61,7 +61,7 @@ def _by_namespace(objects: Mapping[tuple[str, str], _T]) -> dict[str, dict[str, 
     return split
 
 
-def _broken_by_namespace(inventory: Inventory, kind: str) -> dict[str, set[str]]:
+def _broken_by_namespace(inventory: ObjectIndex, kind: str) -> dict[str, set[str]]:
     split: defaultdict[str, set[str]] = defaultdict(set)
     for broken_kind, namespace, name in inventory.broken:
         if broken_kind == kind:

@@ -155,7 +155,7 @@ class _Resolver:
             else:
                 yield Member(child, use.name, None)
 
-    def _find(self, agent: Document, referrer: Document, reference: v0.Reference) -> Use:
+    def _find(self, agent: Document, referrer: Document, reference: v0.ReferenceField) -> Use:
         prefix, _, name = reference.name.rpartition("/")  # Before kagent 0.7, a name may have a namespace.
         kind, namespace = reference.kind, prefix or reference.namespace or referrer.ref.namespace or ""
         found = self.objects.get((kind, namespace, name), [])

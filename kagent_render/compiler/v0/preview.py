@@ -27,7 +27,7 @@ from kagent_render.manifests.hub import (
     ModelConfig,
     Variant,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import get_list
 
 _HARNESS: Final = "local"
@@ -39,7 +39,7 @@ _CHART_MODEL: Final = {
 """The spec of the ModelConfig that kagent's chart installs by default."""
 
 
-def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inventory, list[Diagnostic]]:
+def add_templates(inventory: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add an AgentTemplate for each kagent 0.x agent of type Declarative. Sub-agents become Dedicated.
 
     Return the updated objects, and a warning for each feature that is unavailable in a local run.
@@ -88,7 +88,7 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
 class _Builder:
     """Collects the objects for a local run. Each agent gets its own copy of its model and servers."""
 
-    def __init__(self, inventory: Inventory) -> None:
+    def __init__(self, inventory: ObjectIndex) -> None:
         self.harnesses, self.templates = dict(inventory.harnesses), dict(inventory.templates)
         self.model_configs, self.mcp_servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
         self.diagnostics: list[Diagnostic] = []

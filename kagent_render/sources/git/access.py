@@ -53,7 +53,7 @@ def read_user_settings() -> Settings:
     return [(key, value if has_value else "true") for key, has_value, value in entries]
 
 
-class Access:
+class GitConnection:
     """The address, settings and credentials with which Git contacts one repository.
 
     Set `chosen_by_user` if `url` comes from the user and not from a manifest. Such a URL may use SSH, and its

@@ -15,7 +15,7 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import MIB, FetchContext
 from kagent_render.common.process import run_unattended
-from kagent_render.sources.git.access import Access, Settings
+from kagent_render.sources.git.access import GitConnection, Settings
 from kagent_render.sources.git.command import sanitize_stderr
 from kagent_render.sources.git.errors import GitFetchError
 from kagent_render.sources.git.local import Objects
@@ -78,7 +78,7 @@ _CAUSES: Final = (
 )
 
 
-def list_refs(access: Access, names: Sequence[str], context: FetchContext) -> Mapping[str, str]:
+def list_refs(access: GitConnection, names: Sequence[str], context: FetchContext) -> Mapping[str, str]:
     """Return the object ID of each ref in `names` that the server has. Raises GitFetchError on failure.
 
     For an annotated tag, the result also has the ID of its commit, under the key `NAME^{}`.
@@ -98,7 +98,7 @@ class Clone:
     `context.limits.archive` bytes of disk space. The methods raise GitFetchError on failure.
     """
 
-    def __init__(self, directory: Path, target: str, access: Access, context: FetchContext) -> None:
+    def __init__(self, directory: Path, target: str, access: GitConnection, context: FetchContext) -> None:
         self.directory = directory
         self.target = target
         self.access = access
@@ -160,7 +160,7 @@ class Clone:
 
 
 def _run_git(
-    access: Access,
+    access: GitConnection,
     context: FetchContext,
     arguments: Sequence[str],
     lines: Collection[str] = (),

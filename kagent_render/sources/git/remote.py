@@ -15,7 +15,7 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import is_ssh_address, redact_url
 from kagent_render.common.net import MIB, FetchContext, SizeLimits
-from kagent_render.sources.git.access import Access, read_user_settings
+from kagent_render.sources.git.access import GitConnection, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, RefError
 from kagent_render.sources.git.fetch import Clone, list_refs
 from kagent_render.sources.git.local import LocalRepository
@@ -52,7 +52,7 @@ class RemoteRepository(LocalRepository):
     def tip(self) -> Commit:
         """Return the commit that the ref points to now, fetching any trees that changed."""
         with _reading(self.description):
-            access = Access(self._url, read_user_settings(), chosen_by_user=True)
+            access = GitConnection(self._url, read_user_settings(), chosen_by_user=True)
             refs = list_refs(access, self._remote_names, self._context)
         target = next((refs[name] for name in self._remote_names if name in refs), None)
         if target is None:
@@ -80,7 +80,7 @@ class RemoteRepository(LocalRepository):
             with self._using_clone() as clone:
                 clone.fetch_blobs(missing)
 
-    def _update(self, target: str, access: Access) -> None:
+    def _update(self, target: str, access: GitConnection) -> None:
         self._updates += 1
         self._deepened = False
         is_due = self._updates % _MAX_UPDATES == 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kagent_render.common.diagnostics.ci import Finding
+from kagent_render.common.diagnostics.ci import LocatedDiagnostic
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 
@@ -50,18 +50,18 @@ def finding(
     column: int = 3,
     reason: Reason = Reason.UNKNOWN_FIELD,
     **fields: Any,
-) -> Finding:
+) -> LocatedDiagnostic:
     """Build a finding. `fields` override attributes of its diagnostic."""
     known = {"object": REF, "field": "spec.x", **fields}
-    return Finding(Diagnostic(reason, message, severity, **known), path, line, column)
+    return LocatedDiagnostic(Diagnostic(reason, message, severity, **known), path, line, column)
 
 
-def many(count: int, severity: Severity = Severity.ERROR) -> list[Finding]:
+def many(count: int, severity: Severity = Severity.ERROR) -> list[LocatedDiagnostic]:
     """Build `count` findings, each in a different file."""
     return [finding(severity=severity, path=f"team/{number:05}.yaml") for number in range(count)]
 
 
-def hostile() -> list[Finding]:
+def hostile() -> list[LocatedDiagnostic]:
     """Build one finding per malicious string, using it in every text field."""
     return [
         finding(

@@ -18,7 +18,7 @@ from kagent_render.common.diagnostics.ci import (
     MAX_GITHUB_ANNOTATIONS,
     MAX_MESSAGE_LENGTH,
     MAX_SARIF_RESULTS,
-    Finding,
+    LocatedDiagnostic,
     compute_fingerprints,
     escape_workflow_commands,
     format_github,
@@ -55,13 +55,13 @@ def test_fingerprint_depends_on_reason_path_field_object_and_pair() -> None:
 
 
 @given(st.lists(st.sampled_from([ORDINARY, *OTHERS.values()]), max_size=12))
-def test_fingerprints_are_unique_within_a_report(chosen: list[Finding]) -> None:
+def test_fingerprints_are_unique_within_a_report(chosen: list[LocatedDiagnostic]) -> None:
     found = [dataclasses.replace(item, line=line) for line, item in enumerate(chosen, 1)]
     assert len(set(compute_fingerprints(found))) == len(found)
 
 
 @given(st.permutations([finding(severity=s, path=p) for s in Severity for p in ("a", "b")]))
-def test_sort_order_is_independent_of_input_order(findings: list[Finding]) -> None:
+def test_sort_order_is_independent_of_input_order(findings: list[LocatedDiagnostic]) -> None:
     ordered = sort_by_severity(findings)
     assert [(str(item.diagnostic.severity), item.path) for item in ordered] == [
         (severity, path) for severity in ("error", "warning", "info") for path in ("a", "b")
@@ -97,7 +97,7 @@ def test_github_escapes_special_characters() -> None:
 
 
 @pytest.mark.parametrize("item", hostile(), ids=range(len(HOSTILE)))
-def test_github_prevents_command_injection(item: Finding) -> None:
+def test_github_prevents_command_injection(item: LocatedDiagnostic) -> None:
     """Parse the output as a runner does: from the start of a line to the next `::`."""
     text = format_github([item])
     assert text.count("\n") == 1
@@ -164,11 +164,11 @@ def test_gitlab_fingerprints_are_unique() -> None:
     assert json.loads(format_gitlab([])) == []
 
 
-def sarif(*findings: Finding) -> Any:
+def sarif(*findings: LocatedDiagnostic) -> Any:
     return json.loads(format_sarif(findings, EXPLANATIONS, "1.2.3"))
 
 
-def sarif_run(*findings: Finding) -> Any:
+def sarif_run(*findings: LocatedDiagnostic) -> Any:
     [run] = sarif(*findings)["runs"]
     return run
 
@@ -277,7 +277,7 @@ def schema() -> Any:
         pytest.param(many(MAX_SARIF_RESULTS + 1), id="too many"),
     ],
 )
-def test_sarif_conforms_to_official_schema(schema: Any, findings: list[Finding]) -> None:
+def test_sarif_conforms_to_official_schema(schema: Any, findings: list[LocatedDiagnostic]) -> None:
     jsonschema.Draft4Validator.check_schema(schema)
     format_checker = jsonschema.Draft4Validator.FORMAT_CHECKER
     document = sarif(*findings)

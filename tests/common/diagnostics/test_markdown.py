@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from kagent_render.common.diagnostics.ci import Finding
+from kagent_render.common.diagnostics.ci import LocatedDiagnostic
 from kagent_render.common.diagnostics.markdown import (
     MAX_COMMENT_BYTES,
     code_span,
@@ -134,7 +134,7 @@ def test_omits_least_severe_findings_first() -> None:
 @pytest.mark.oracle
 def test_github_flavored_markdown_produces_only_expected_tags() -> None:
     """Unlike the CommonMark parser, this renderer supports autolinks and strikethrough."""
-    found: list[Finding] = hostile()
+    found: list[LocatedDiagnostic] = hostile()
     result = subprocess.run(
         [go_program("reports"), "markdown"],
         input=format_markdown_report(found, list(HOSTILE)),

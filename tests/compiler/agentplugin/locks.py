@@ -5,8 +5,8 @@ from __future__ import annotations
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.compiler.agentplugin.lock import (
     AgentLock,
-    LockedAgent,
     LockedImageVolumes,
+    LockedPlatformAgent,
     LockedPlugin,
     seal_agent_lock,
 )
@@ -25,7 +25,7 @@ def full_lock() -> AgentLock:
         AgentLock(
             namespace="team",
             upstream=UPSTREAM,
-            agent=LockedAgent(
+            agent=LockedPlatformAgent(
                 api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
                 name="platform-agent",
                 spec_digest=json_digest(AGENT_SPEC),

@@ -13,7 +13,7 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
-from kagent_render.compiler.targets.base import ActorTemplate, Setting
+from kagent_render.compiler.targets.base import ActorTemplate, TargetSetting
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.hub import SecretKeyRef
 from kagent_render.pipeline.revision import _check_manifest
@@ -122,7 +122,7 @@ def test_declared_field_paths_match_manifest() -> None:
             for step in field.replace("[0]", ".0").split("."):
                 found = found[int(step) if step.isdigit() else step]
             assert field not in target.FIXED or found == target.FIXED[field]
-    assert Setting.PAUSE_IMAGE not in ateapi_v1.SETTINGS
+    assert TargetSetting.PAUSE_IMAGE not in ateapi_v1.SETTINGS
 
 
 @pytest.mark.parametrize(
@@ -204,7 +204,7 @@ def test_malformed_manifest_is_not_intact(content: bytes) -> None:
     ],
 )
 def test_validates_snapshot_location(location: str, problem: str | None) -> None:
-    found = ateapi_v1.setting_problem(Setting.SNAPSHOT_LOCATION, location)
+    found = ateapi_v1.setting_problem(TargetSetting.SNAPSHOT_LOCATION, location)
     assert found is None if problem is None else problem in " ".join(found or ())
 
 
@@ -220,31 +220,31 @@ def test_replaces_dots_in_name() -> None:
 @pytest.mark.parametrize(
     ("setting", "text", "problem"),
     [
-        (Setting.WORKER_POOL, "p" * 63, None),
-        (Setting.WORKER_POOL, "p" * 64, "label value"),
-        (Setting.WORKER_POOL, "a pool", "label value"),
-        (Setting.IMAGE, f"{'i' * 440}@sha256:{ZEROS}", None),
-        (Setting.IMAGE, f"{'i' * 441}@sha256:{ZEROS}", "513 characters"),
-        (Setting.IMAGE, f"[::1]:5000/A_b/c.d-e:v1@sha256:{ZEROS}", None),
-        (Setting.IMAGE, f"registry.example.com/a\N{NO-BREAK SPACE}b@sha256:{ZEROS}", "image reference"),
+        (TargetSetting.WORKER_POOL, "p" * 63, None),
+        (TargetSetting.WORKER_POOL, "p" * 64, "label value"),
+        (TargetSetting.WORKER_POOL, "a pool", "label value"),
+        (TargetSetting.IMAGE, f"{'i' * 440}@sha256:{ZEROS}", None),
+        (TargetSetting.IMAGE, f"{'i' * 441}@sha256:{ZEROS}", "513 characters"),
+        (TargetSetting.IMAGE, f"[::1]:5000/A_b/c.d-e:v1@sha256:{ZEROS}", None),
+        (TargetSetting.IMAGE, f"registry.example.com/a\N{NO-BREAK SPACE}b@sha256:{ZEROS}", "image reference"),
         (
-            Setting.IMAGE,
+            TargetSetting.IMAGE,
             f"registry.example.com/\N{LATIN SMALL LETTER E WITH ACUTE}@sha256:{ZEROS}",
             "image reference",
         ),
-        (Setting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "URI"),
-        (Setting.ARGS, "a" * 4097, "4097 characters"),
-        (Setting.COMMAND, "a\0", "control character"),
-        (Setting.IMAGE, f"ghcr.io/kagent-dev/kagent/golang-adk@sha256:{ZEROS}", "kagent/v1"),
+        (TargetSetting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "URI"),
+        (TargetSetting.ARGS, "a" * 4097, "4097 characters"),
+        (TargetSetting.COMMAND, "a\0", "control character"),
+        (TargetSetting.IMAGE, f"ghcr.io/kagent-dev/kagent/golang-adk@sha256:{ZEROS}", "kagent/v1"),
         (
-            Setting.IMAGE,
+            TargetSetting.IMAGE,
             f"mirror.example.com/kagent-dev/kagent/codex-harness:1.0.1@sha256:{ZEROS}",
             "kagent/v1",
         ),
-        (Setting.IMAGE, f"ghcr.io/example/claude-harness@sha256:{ZEROS}", None),
+        (TargetSetting.IMAGE, f"ghcr.io/example/claude-harness@sha256:{ZEROS}", None),
     ],
 )
-def test_validates_settings(setting: Setting, text: str, problem: str | None) -> None:
+def test_validates_settings(setting: TargetSetting, text: str, problem: str | None) -> None:
     found = ateapi_v1.setting_problem(setting, text)
     assert found is None if problem is None else problem in " ".join(found or ())
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, PairRef
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.tree.attachment import Candidate, PairGraph, resolve_pairs
+from kagent_render.compiler.tree.attachment import DeclaredAgent, PairGraph, resolve_pairs
 from kagent_render.compiler.tree.tree import Namespace, split_namespaces
 from kagent_render.manifests.hub import (
     AgentBinding,
@@ -22,7 +22,7 @@ from kagent_render.manifests.hub import (
     ToolBinding,
     Variant,
 )
-from kagent_render.manifests.inventory import Inventory
+from kagent_render.manifests.index import ObjectIndex
 
 SHARED, DEDICATED = Isolation.SHARED, Isolation.DEDICATED
 EVERYTHING = LabelSelector()
@@ -100,9 +100,9 @@ def rule(key: str, operator: str, *values: str) -> LabelSelector:
     return LabelSelector((LabelRequirement(key, operator, values),))
 
 
-def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> Inventory:
+def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> ObjectIndex:
     """Build an inventory. `broken` lists the kind and name of invalid objects in namespace `ns`."""
-    return Inventory(
+    return ObjectIndex(
         harnesses={(o.namespace, o.name): o for o in objects if isinstance(o, Harness)},
         templates={(o.namespace, o.name): o for o in objects if isinstance(o, AgentTemplate)},
         model_configs={},
@@ -121,7 +121,7 @@ def pair(harness_name: str, template_name: str, namespace: str = "ns") -> PairRe
     return PairRef(namespace, harness_name, template_name)
 
 
-def pairs_of(candidates: Iterable[Candidate]) -> list[str]:
+def pairs_of(candidates: Iterable[DeclaredAgent]) -> list[str]:
     return [str(candidate.pair) for candidate in candidates]
 
 

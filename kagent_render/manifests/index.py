@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 @value_class
-class Inventory:
+class ObjectIndex:
     """All validated objects of a project, for resolving references between them.
 
     Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
