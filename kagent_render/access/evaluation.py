@@ -12,7 +12,7 @@ from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
 from kagent_render.access.profiles import HarnessRuntime, Profile, Profiler, ProjectSettings
 from kagent_render.access.rules import RULES
-from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.settings import effective_image
@@ -27,7 +27,7 @@ from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
-from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.references import is_agent, is_installation
 
 
@@ -80,16 +80,18 @@ class Access:
 def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
     assumed = profile.environment.assumed
     for grant in grants:
+        # A server that was accepted while idle must not excuse the first agent that uses it.
+        more = {NOT_IN_USE} if profile.is_unused else set()
         if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
-            yield replace(grant, assumptions=grant.assumptions | {MAY_NOT_BE_DEPLOYED})
-        else:
-            yield grant
+            more.add(MAY_NOT_BE_DEPLOYED)
+        yield replace(grant, assumptions=grant.assumptions | more) if more else grant
 
 
 def evaluate(
     view: RepositoryView,
     compiled: Sequence[tuple[Root, Preparation]],
     pins: Mapping[tuple[str, str], ToolPin | None] | None = None,
+    output_gaps: Sequence[Gap] = (),
 ) -> list[Access]:
     """Return the access of the selected agents in each environment.
 
@@ -97,6 +99,7 @@ def evaluate(
         view: One version of a repository, with a complete inventory.
         compiled: Its projects. They supply only what no manifest says, such as the runtime of a Harness.
         pins: Replaces the tool pins at the top of the repository.
+        output_gaps: Where the projects may deploy something other than their manifests.
     """
     projects = {"": ProjectSettings(pins=pins or read_pins(view.top.files).by_server)}
     for root, preparation in compiled:
@@ -125,7 +128,7 @@ def evaluate(
             if project and (project.config or view.is_selected(source)):
                 namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
                 profiles += profiler.list_profiles(document, namespace, project)
-        profiles += _list_shared(profiler, view, profiles).values()
+        profiles += _list_shared(profiler, view, profiles, [*view.gaps, *output_gaps])
         accesses.append(Access(environment, profiler.installation, profiles))
     return accesses
 
@@ -155,8 +158,10 @@ def _add_compiled(project: ProjectSettings, root: Root, preparation: Preparation
                     texts += (file.data.decode(errors="replace") for file in files if b"\0" not in file.data)
 
 
-def _list_shared(profiler: Profiler, view: RepositoryView, agents: list[Profile]) -> Mapping[str, Profile]:
-    """Return a profile for each stack, with what it deploys that belongs to none of the `agents`."""
+def _list_shared(
+    profiler: Profiler, view: RepositoryView, agents: list[Profile], gaps: list[Gap]
+) -> Iterator[Profile]:
+    """Yield what belongs to none of the `agents`: each unused server, and the rest of each stack."""
     environment, shared = profiler.environment, dict[str, Profile]()
 
     def find_profile(source: Source | None) -> Profile:
@@ -173,7 +178,7 @@ def _list_shared(profiler: Profiler, view: RepositoryView, agents: list[Profile]
         # The unused servers of kagent's own chart come and go with its upgrades.
         is_from_chart = isinstance(source, HelmSource) and source in installers
         if installers and ref.kind.endswith("MCPServer") and is_primary(document) and not is_from_chart:
-            profiler.add_unused_server(find_profile(source), document)
+            yield profiler.read_unused_server(document)
         # A plugin runs even if its PlatformAgent is installed from elsewhere.
         is_plugin = ref.kind == "AgentPlugin" and view.is_selected(source)
         if is_plugin or is_installation(document):
@@ -183,7 +188,7 @@ def _list_shared(profiler: Profiler, view: RepositoryView, agents: list[Profile]
                 profile.pods.append(read_pod(document, namespace, environment))
             elif ref.kind == "Service":
                 profile.services.append((ref.namespace or "", ref.name or ""))
-    for gap in view.gaps:
+    for gap in gaps:
         if gap.source is None or gap.source in environment.stacks:
             find_profile(gap.source).gaps.append(gap)
-    return shared
+    yield from shared.values()

@@ -14,7 +14,7 @@ from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
 from kagent_render.access.rules import RULES
-from kagent_render.access.steps import Guard, Step
+from kagent_render.access.steps import NOT_IN_USE, Guard, Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
@@ -90,7 +90,10 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
                     if remainder := baseline.subtract(grant):
                         gains.append(_Gain(profile, remainder, baseline.list_lost_guards(grant)))
             for cause, group in _group_by_cause(rule, gains, old_profiles):
-                comparison.findings.append(_describe(rule, cause, group))
+                dropped = [
+                    old for old in _collect(old_grants, old_profiles, rule) if old not in access.grant_set
+                ]
+                comparison.findings.append(_describe(rule, cause, group, dropped))
                 for profile in {gain.profile for gain in group}:
                     comparison.by_profile[profile].append(comparison.findings[-1])
     return comparison
@@ -204,7 +207,7 @@ def _is_edited(step: Step, base: Sequence[Profile]) -> bool:
     return True
 
 
-def _describe(rule: str, cause: Step, gains: Sequence[_Gain]) -> Finding:
+def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[Grant]) -> Finding:
     if tool_powers := [gain.grant.tool_power for gain in gains if gain.grant.tool_power]:
         message, detail = (
             f"can now {format_abilities(tool_powers)}",
@@ -217,7 +220,7 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain]) -> Finding:
             if text == tool_powers[0].tool.name:
                 cause = cause._replace(field=at)
     else:
-        message, detail = _write_sentences(gains), str(cause)
+        message, detail = _write_sentences(gains, dropped), str(cause)
     position = cause.position or SourcePosition("", 1, 1)
     agents = {f"{gain.profile.namespace}/{gain.profile.name}" for gain in gains if gain.profile.document}
     message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
@@ -225,12 +228,23 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain]) -> Finding:
     return Finding(rule, message, detail, tuple(sorted(agents)), environment, position.path, position.line)
 
 
-def _write_sentences(gains: Sequence[_Gain]) -> str:
+def _write_sentences(gains: Sequence[_Gain], dropped: Sequence[Grant]) -> str:
+    """Write a sentence for each subject. `dropped` has the grants that only the base has."""
     texts: defaultdict[str, dict[str, None]] = defaultdict(dict)
     for _, grant, lost in gains:
         text = grant.text
         if lost:
             names = format_names(sorted({guard.step.text for guard in lost}))
             text = f"{text}, but {names} changed or was removed" if text else f"changed or lost {names}"
-        texts[grant.subject][text + (" (assumed)" if grant.assumptions else "")] = None
-    return "; ".join(f"{subject} {format_names(parts)}".strip() for subject, parts in texts.items())
+        texts[grant.subject][text] = None
+    sentences, said = [], {gain.grant.text for gain in gains}
+    for subject, parts in texts.items():
+        # A reviewer judges a new host differently if it replaces another.
+        before = {old.text for old in dropped if subject and old.subject == subject} - {"", *said}
+        suffix = f" (before: {format_names(sorted(before))})" if before else ""
+        sentences.append(f"{subject} {format_names(parts)}{suffix}".strip())
+    if all(gain.profile.is_unused for gain in gains):
+        sentences.append(NOT_IN_USE)
+    elif all(gain.grant.assumptions for gain in gains):
+        sentences[-1] += " (assumed)"
+    return "; ".join(sentences)

@@ -139,6 +139,7 @@ class Profile:
         skills: The repository of each skill.
         runs_any_code: Whether it has a shell or an unknown program, which can use `hosts` in any way.
         services: The Services through which it can be called.
+        is_unused: Whether it stands for a server that no agent uses.
     """
 
     environment: Environment
@@ -158,6 +159,7 @@ class Profile:
     runs_any_code: bool = False
     services: list[NamespacedName] = field(default_factory=list)
     gaps: list[Gap] = field(default_factory=list)
+    is_unused: bool = False
 
     @property
     def servers(self) -> list[Server]:
@@ -275,8 +277,10 @@ class Profiler:
             profile.bindings.append((server, connection))
             yield server
 
-    def add_unused_server(self, profile: Profile, server: Document) -> None:
-        """Record what kagent's controllers do with any server: run its Pod, or log in to list its tools."""
+    def read_unused_server(self, server: Document) -> Profile:
+        """Return what kagent's controllers do with any server: run its Pod, or log in to list its tools."""
+        stack = self.environment.stacks[self.environment.sources[server]]
+        profile = Profile(self.environment, stack, ProjectSettings(), is_unused=True)
         ref, step = server.ref, step_at(server, "spec")
         namespace = ref.namespace or DEFAULT_NAMESPACE
         if ref.kind == "MCPServer":
@@ -284,6 +288,7 @@ class Profiler:
         else:
             url = str(get_field(server.value, "spec", "url"))
             profile.hosts.append(read_connection(url, [(step, namespace)], self.environment))
+        return profile
 
     def _add_shell(self, profile: Profile, shell: Tool, hosts: list[Connection], bound: list[Server]) -> None:
         """Record a shell that can connect to `hosts` and to the `bound` servers."""

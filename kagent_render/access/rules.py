@@ -436,10 +436,10 @@ def _list_server_grants(server: Server, environment: Environment) -> list[Grant]
         for end in server.route.dead_ends
         if not server.address.startswith(f"{end[1]}.{end[0]}/")
     )
+    subject = f"server {server.namespace}/{server.name}"
     for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps else ():
-        grants.append(
-            Grant((server.address, end), f"server {server.namespace}/{server.name}", f"leads to {end}", path)
-        )
+        text = "is outside the catalog" if end == subject else f"leads to {end}"
+        grants.append(Grant((server.address, end), subject, text, path))
     return grants
 
 

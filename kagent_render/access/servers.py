@@ -266,4 +266,5 @@ def normalize_address(url: str, namespace: str) -> str:
     host = re.sub(r"(\.svc(\.cluster\.local)?)?\.?(:\d+)?$", "", host.lower())
     if "." not in host and host != "localhost":
         host = f"{host}.{namespace}"
-    return f"{host}/{path.rstrip('/')}"
+    # MCP's SDKs serve the same tools at `/mcp` and `/sse`, one for each transport.
+    return f"{host}/{re.sub(r'((^|/)(mcp|sse))*/*$', '', path)}"

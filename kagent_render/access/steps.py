@@ -12,6 +12,7 @@ from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import Document
 
 MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
+NOT_IN_USE: Final = "no agent uses it"
 
 
 class Step(NamedTuple):

@@ -82,6 +82,7 @@ def command(
             review = diff_cluster(base, environment, options.context, options, progress)
         else:
             review = diff_revisions(base, head, options, progress, output_branch)
+    review = dataclasses.replace(review, explains_widening=fail_on == "widening" or options.verbose)
     if options.format == "json":
         _print_json(review)
     else:

@@ -9,24 +9,29 @@ from __future__ import annotations
 
 import posixpath
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
+from uuid import uuid4
 
-from kagent_render.access.findings import Finding
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import Listing, Reader, ReadError, SkippedEntry
 from kagent_render.compiler.output.layout import Owner, classify_path
 from kagent_render.manifests.config import config_path, output_path
-from kagent_render.manifests.paths import BRANCH_CONFIG
+from kagent_render.manifests.paths import BRANCH_CONFIG, LOCK
 from kagent_render.pipeline.guards import index_objects
+from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, unconfirmed
-from kagent_render.review.model import HEAD, Subject, SubjectType
+from kagent_render.review.model import STATE_DESCRIPTIONS, Subject, SubjectType
+from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.deployers import read_as_kustomizations
+from kagent_render.sources.kinds import Gap
 from kagent_render.sources.overlays import Kustomizations, Overlay
 from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.units import digest_units
 
 
 class DeployedFiles:
@@ -40,7 +45,7 @@ class DeployedFiles:
 
     def entries(self, directory: str) -> list[str]:
         """List all paths in `directory`. If it is inside a symlink or submodule, list only that entry."""
-        prefix = f"{directory}/"
+        prefix = posixpath.join(directory, "")
         opaque = [
             *(entry.path for entry in self.skipped),
             *(error.path for error in self._listing.unreadable),
@@ -54,6 +59,11 @@ class DeployedFiles:
             return self.reader.read(path)
         except ReadError:
             return None
+
+    def identify(self, path: str) -> object:
+        """Return a file's path and content. A link may lead anywhere, so it differs in every version."""
+        content = self.read(path)
+        return [path, uuid4().hex if content is None else repr(content)]
 
     def branch_roots(self) -> list[str]:
         """List the directories that look like a project on an output branch.
@@ -154,34 +164,58 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
         yield Subject(SubjectType.PROJECT, root or ".", root, ChangeKind.ADDED, (change,))
 
 
-def list_output_findings(subjects: Iterable[Subject], projects: Container[str]) -> Iterator[Finding]:
-    """Yield an `unread` finding wherever a project may deploy something other than its manifests.
+def list_output_gaps(
+    files: DeployedFiles, projects: Iterable[RootSnapshot], kustomizations: Callable[[], Kustomizations]
+) -> Iterator[Gap]:
+    """Yield the ways in which one version may deploy something other than its projects' manifests.
 
-    `projects` has the directories that have a `kagent-render.yaml` in the head.
+    The rule `unread` turns them into grants. So a problem that the base has too stops no unrelated edit.
     """
-    for subject in subjects:
-        messages = []
-        for change in subject.changes:
-            # Later reviews skip an excluded file, although it may still be deployed.
-            if change.widens and change.topic in (topics.UNEXPLAINED, topics.COVERAGE):
-                messages.append(f"{change.topic.title}: {change.name}")
-        for caveat in subject.caveats if subject.root in projects else ():
-            # A problem that the base has too is no reason to stop an unrelated edit.
-            is_old = any(other.side != HEAD and other.state is caveat.state for other in subject.caveats)
-            if caveat.side == HEAD and (subject.kind or not is_old):
-                messages.append(caveat.text)
-        agents = () if subject.type is SubjectType.PROJECT else (subject.display_name or subject.name,)
-        for message in messages[:1]:
-            yield Finding("unread", message, "", agents, "", config_path(subject.root), 1)
+    for root in files.branch_roots():
+        path = output_path(root, BRANCH_CONFIG)
+        yield _make_gap(path, "output has no manifests", map(files.identify, files.entries(root)))
+    for project in projects:
+        path = config_path(project.root.repo_path)
+        for owner, subject in ((None, project.root_subject), *project.subjects.items()):
+            if not subject.is_current:
+                message = subject.description or STATE_DESCRIPTIONS[subject.state]
+                yield _make_gap(path, message, [[str(owner), subject.state, subject.revision]])
+        if (compilation := project.compilation) is None:
+            continue
+        # Later reviews skip an excluded file, although it may still be deployed.
+        for pattern in compilation.config.sources:
+            if pattern.startswith("!"):
+                yield _make_gap(path, f"{pattern[1:]} is excluded", [pattern])
+        unexplained = map(files.identify, _list_unexplained(files, compilation))
+        yield _make_gap(path, "the output has files that the manifests do not produce", unexplained)
+        for overlay in () if compilation.config.locks_only else _list_overlays(kustomizations(), compilation):
+            yield _make_gap(overlay.path, "it modifies rendered output", [overlay])
+
+
+def list_abandoned_output(view: RepositoryView) -> Iterator[Gap]:
+    """Yield a gap for each lock outside the output of every project. A deployer may still point there."""
+    for path in view.inventory.paths:
+        if posixpath.basename(path) == LOCK and not view.is_excluded(path):
+            yield _make_gap(
+                path, "no project renders to this directory", [view.inventory.checkout.peek(path)]
+            )
+
+
+def _make_gap(path: str, message: str, units: Iterable[object]) -> Gap:
+    grants = digest_units([path, unit] for unit in units)
+    return Gap(path, Reason.OUTPUT_DRIFT, message, "", frozenset(), None, grants=grants)
+
+
+def _list_unexplained(files: DeployedFiles, compilation: Compilation) -> list[str]:
+    directory = output_path(compilation.root.repo_path, compilation.config.output)
+    derived = {f"{directory}/{path}" for path in compilation.drift.comparison.unchanged}
+    return [path for path in files.entries(directory) if path not in derived]
 
 
 def _check_files(
     base: DeployedFiles, head: DeployedFiles, directory: str, compilation: Compilation
 ) -> Iterator[tuple[Owner | None, Change]]:
-    derived = {f"{directory}/{path}" for path in compilation.drift.comparison.unchanged}
-    for path in head.entries(directory):
-        if path in derived:
-            continue
+    for path in _list_unexplained(head, compilation):
         info, old, new = classify_path(path[len(directory) + 1 :]), base.read(path), head.read(path)
         # A link or an unreadable file may have changed without our seeing it.
         if new is None or old != new:

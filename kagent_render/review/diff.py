@@ -32,7 +32,7 @@ import dataclasses
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 
 from kagent_render.access.findings import compare_access
@@ -64,7 +64,6 @@ from kagent_render.review.deployed import (
     find_changed_overlays,
     find_sourceless_roots,
     find_unexplained_output,
-    list_output_findings,
 )
 from kagent_render.review.entrypoints import find_changed_entrypoints, find_new_place
 from kagent_render.review.model import (
@@ -306,9 +305,6 @@ class _ReviewBuilder:
         self._dependencies = Dependencies(base, head)
         self._access = compare_access(base.access, head.access)
         self._skills = cache(lambda side, project: SkillReader(project, side.options, progress))
-        self._kustomizations = cache(
-            lambda side: side.files.kustomizations(project.root for project in side.projects.values())
-        )
         self._old, self._new = list(base.list_agents()), list(head.list_agents())
         self._unreviewed = tuple(find_unreviewed(base, head))
         self._output: dict[str, dict[Owner | None, list[Change]]] = {}
@@ -352,16 +348,23 @@ class _ReviewBuilder:
             self._unreviewed,
             self._invalid,
             len({gap.path for gap in head.view.gaps}),
-            (*self._access.findings, *list_output_findings(self._subjects, head.projects)),
+            tuple(self._access.findings),
             len(head.access),
-            tuple(dict.fromkeys(self._list_upgrades())),
+            tuple(dict.fromkeys(self._list_causes())),
         )
 
-    def _list_upgrades(self) -> Iterator[str]:
+    def _list_causes(self) -> Iterator[str]:
         for label, new in self._head.charts.items():
             old = self._base.charts.get(label, new)
             if old.version != new.version:
-                yield f"{new.name} {old.version or 'latest'} → {new.version or 'latest'}"
+                yield f"chart {new.name} {old.version or 'latest'} → {new.version or 'latest'}"
+        for source in self._head.inventory.sources:
+            if source.matters and source.is_built and self._base.has_failed(source):
+                yield f"{source.label} did not build before, so all that it deploys counts as new"
+                return
+        # A chart that was not built may install it too.
+        if bool(self._base.installation) != bool(self._head.installation) and not self._unreviewed:
+            yield "kagent is now installed" if self._head.installation else "kagent is no longer installed"
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         """Compare a project's settings, output and tests. One of its two versions may be missing."""
@@ -385,7 +388,7 @@ class _ReviewBuilder:
             orphans = find_orphaned_locks(before, Subdirectory(self._head.files.reader, path))
             self._new += (AgentVersion(self._head, before, owner, state) for owner, state in orphans.items())
         if new_compilation:
-            loaders = partial(self._kustomizations, self._base), partial(self._kustomizations, self._head)
+            loaders = lambda: self._base.kustomizations, lambda: self._head.kustomizations
             changes += find_changed_overlays(*loaders, old_compilation, new_compilation)
             changes += find_changed_entrypoints(old_compilation, new_compilation) if old_compilation else ()
         settings = before.root_subject if before else None, after.root_subject if after else None

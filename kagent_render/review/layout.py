@@ -23,17 +23,22 @@ from kagent_render.review.model import (
     SubjectType,
     format_unchanged,
 )
+from kagent_render.review.summary import summarize_diff
 from kagent_render.review.topics import Effect
 from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_changes, format_list
 
 _MAX_CARDS: Final = 2
 """With more new agents than this, as when a chart is installed, each gets one line."""
-_MAX_NAMES: Final = 5
+_MAX_NAMES: Final = 3
+_MAX_REMOVED: Final = 50
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A heading, such as the names of some agents, and its lines. All text is untrusted."""
+    """A heading, such as the names of some agents, and its lines. The heading may be empty.
+
+    All text is untrusted.
+    """
 
     title: str
     lines: Sequence[Line]
@@ -60,7 +65,10 @@ def build_blocks(review: Review) -> list[Block]:
     whole = set(map(id, (*added, *removed)))
     lines: defaultdict[str, list[Line]] = defaultdict(list)
     for subject in review.subjects:
-        lines[format_title(subject)] += [*_describe_problems(subject, review), *describe_changes(subject)]
+        lines[format_title(subject)] += [
+            *_describe_problems(subject, review),
+            *describe_changes(subject, explains_widening=review.explains_widening),
+        ]
     for case in review.tests:
         lines[case.agent + (f" in {case.root}" if case.root else "")].append(_describe_test(case))
     # A sub-agent can be an agent too. If it is new, its own card has its lines.
@@ -85,7 +93,7 @@ def build_blocks(review: Review) -> list[Block]:
         blocks.append(
             Block(
                 "Removed",
-                [Line("-", format_list(map(format_title, removed), 10 * _MAX_NAMES), Effect.NARROWS)],
+                [Line("-", format_list(map(format_title, removed), _MAX_REMOVED), Effect.NARROWS)],
             )
         )
     if review.unreviewed:
@@ -95,11 +103,10 @@ def build_blocks(review: Review) -> list[Block]:
     # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
     findings = list(_describe_findings(review))
     blocks.sort(key=lambda block: block.rank)
-    if review.upgrades:
-        blocks.insert(0, Block("Charts", [Line("~", "; ".join(review.upgrades))]))
     if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
         blocks[0] = replace(blocks[0], lines=[*findings.pop().lines, *blocks[0].lines])
-    return findings + blocks
+    causes = [Block("", [Line("~", "; ".join(review.causes))])] if review.causes else []
+    return causes + findings + blocks
 
 
 def _describe_findings(review: Review) -> Iterator[Block]:
@@ -110,14 +117,26 @@ def _describe_findings(review: Review) -> Iterator[Block]:
         # An unread file is shown with its diff, under "Not reviewed".
         if finding.agents or finding.rule != "unread" or finding.file not in unreviewed:
             alike[f"{finding.message} [{finding.rule}]"].append(finding)
-    lines: defaultdict[str, list[Line]] = defaultdict(list)
+    # One heading keeps all findings at the top. A line that is not about all of its agents says so.
+    heading = _name_affected([finding for findings in alike.values() for finding in findings], review)
+    lines = []
     for text, findings in alike.items():
-        title = format_list((agent for finding in findings for agent in finding.agents), _MAX_NAMES)
-        title, places = title or INSTALLATION, sorted({finding.environment for finding in findings} - {""})
-        if 0 < len(places) < review.environments:
-            title += f" in {format_list(places, 2)}"
-        lines[title].append(Line(RISK, text, Effect.WIDENS, detail=findings[0].detail, is_consequence=True))
-    return (Block(title, found) for title, found in lines.items())
+        first, affected = findings[0], _name_affected(findings, review)
+        line = Line(RISK, text, Effect.WIDENS, detail=first.detail, is_consequence=True)
+        # Only an ability has a path. Any other finding needs just its position.
+        if first.rule != "ability":
+            line = replace(
+                line, text=f"{text} ({first.file}{f':{first.line}' if first.line else ''})", detail=""
+            )
+        lines.append(line if affected in ("", heading) else replace(line, text=f"{affected}: {line.text}"))
+    if lines:
+        yield Block(heading, lines)
+
+
+def _name_affected(findings: Sequence[Finding], review: Review) -> str:
+    names = format_list(sorted(agent for finding in findings for agent in finding.agents), _MAX_NAMES)
+    places = sorted({finding.environment for finding in findings} - {""})
+    return f"{names} in {format_list(places, 2)}".lstrip() if 0 < len(places) < review.environments else names
 
 
 def format_title(subject: Subject) -> str:
@@ -168,15 +187,19 @@ def _describe_test(case: CaseChange) -> Line:
 
 def _describe_unreviewed(review: Review) -> Iterator[Line]:
     by_cause: defaultdict[tuple[str, str], list[Patch]] = defaultdict(list)
-    for file in review.unreviewed:
+    risky = {finding.file for finding in review.findings}
+    for file in sorted(review.unreviewed, key=lambda file: file.path not in risky):
         by_cause[f"{file.message} [{file.reason.value}]", file.remedy].append(
             replace(file.patch, path=file.path)
         )
     for (cause, remedy), patches in by_cause.items():
-        names = format_list((patch.path for patch in patches), _MAX_NAMES)
-        shown = patches if patches[1:] else [replace(patches[0], path="")]
-        is_risky = any(finding.file == patch.path for finding in review.findings for patch in patches)
-        yield Line(RISK if is_risky else WARNING, f"{names}: {cause}", Effect.WIDENS, tuple(shown), remedy)
+        names, first = format_list((patch.path for patch in patches), _MAX_NAMES), patches[0]
+        edit = "deleted" if first.kind is ChangeKind.REMOVED else summarize_diff(first.lines).text
+        shown = patches if patches[1:] else [replace(first, path="")]
+        text, detail = f"{names}: {cause}", remedy
+        if edit:
+            text, detail = f"{names}: {edit}", f"{cause}; {remedy}"
+        yield Line(RISK if first.path in risky else WARNING, text, Effect.WIDENS, tuple(shown), detail)
 
 
 def _name_paths(lines: Sequence[Line]) -> list[Line]:

@@ -72,7 +72,7 @@ def is_short(line: Line) -> bool:
 
 
 def _format_item(block: Block, line: Line, *, with_patches: bool) -> str:
-    title = f"\n**{_inline(block.title, code_span)}**\n" if line is block.lines[0] else ""
+    title = f"\n**{_inline(block.title, code_span)}**\n" if block.title and line is block.lines[0] else ""
     diff = (
         [text for patch in line.patches for text in patch_lines(patch, _MAX_PATCH_LINES)]
         if with_patches

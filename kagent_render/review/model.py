@@ -393,7 +393,9 @@ class Review:
         unread: How many files that may affect agents could not be read, whether or not they changed.
         findings: What the head allows and the base does not. Each fails both gates.
         environments: How many environments the head has.
-        upgrades: The charts on agents' paths that have another version, as `NAME OLD → NEW`.
+        causes: What happened to the sources, such as the upgrade of a chart. It may explain all the rest.
+        explains_widening: Whether the text says what fails `--fail-on widening`. That includes any edit
+            without a rule, so the word would mislead a reader who does not use that gate.
     """
 
     base: SideRef
@@ -407,7 +409,8 @@ class Review:
     unread: int = 0
     findings: tuple[Finding, ...] = ()
     environments: int = 1
-    upgrades: tuple[str, ...] = ()
+    causes: tuple[str, ...] = ()
+    explains_widening: bool = False
 
     @property
     def changes(self) -> list[Change]:
@@ -446,12 +449,16 @@ class Review:
     def is_alarming(self) -> bool:
         """Whether the headline should worry a reviewer, even if no gate fails."""
         is_refused = any(subject.is_refused for subject in self.subjects)
-        return self.widens or is_refused or any(case.status == "fails" for case in self.tests)
+        fails = self.widens if self.explains_widening else self.is_risky
+        return fails or is_refused or any(case.status == "fails" for case in self.tests)
 
 
 def format_verdict(review: Review) -> str:
     """Summarize a review in one line. The result has no text from manifests, so it needs no escaping."""
     counts = Counter(map(_categorize, review.subjects))
+    if not review.explains_widening:
+        counts["changed"] = counts.pop("widens", 0)
+        counts["project"] += counts.pop("project widens", 0)
     counts["failing"] = sum(case.status == "fails" for case in review.tests)
     counts["not rerun"] = sum(case.status == "not rerun" for case in review.tests)
     counts["unreviewed"] = len(review.unreviewed)
@@ -463,10 +470,10 @@ def format_verdict(review: Review) -> str:
         rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
-    elif review.widens and not review.head_errors:
-        parts.insert(0, "No risk found")
     elif not review.subjects and not review.unreviewed:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
+    elif not review.head_errors and not review.is_alarming:
+        parts.insert(0, "No risk found")
     return " · ".join(parts)
 
 
@@ -476,11 +483,9 @@ _HEADLINES: Final = {
     "unreviewed": ("1 file not reviewed", "{} files not reviewed"),
     "added": ("1 new agent", "{} new agents"),
     "widens": ("1 agent widens access", "{} agents widen access"),
+    "changed": ("1 agent changes", "{} agents change"),
     "depends": ("1 agent depends on a changed object", "{} agents depend on a changed object"),
-    "uncertain": (
-        "1 agent is uncertain, which counts as widening",
-        "{} agents are uncertain, which counts as widening",
-    ),
+    "uncertain": ("1 agent is uncertain", "{} agents are uncertain"),
     "installation": ("kagent's installation changes",) * 2,
     "project widens": (
         "1 project's settings or output widen access",

@@ -17,12 +17,13 @@ from kagent_render.manifests.external import is_external
 from kagent_render.pipeline.inventory import RepositoryView
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.review import topics
-from kagent_render.review.deployed import DeployedFiles
+from kagent_render.review.deployed import DeployedFiles, list_abandoned_output, list_output_gaps
 from kagent_render.review.model import LockState, SideRef, SubjectSnapshot
 from kagent_render.review.snapshot import RootSnapshot
 from kagent_render.sources.inferred import CompiledObjects, is_same_object, list_used
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.overlays import Kustomizations
 from kagent_render.sources.references import ANY, is_agent, is_installation
 from kagent_render.sources.releases import RemoteChart
 
@@ -59,9 +60,14 @@ class Side:
     def access(self) -> list[Access]:
         """What is allowed in each environment."""
         projects = (*self.projects.values(), *self.inferred)
-        return evaluate(
-            self.view, [(found.root, found.preparation) for found in projects if found.preparation]
-        )
+        compiled = [(found.root, found.preparation) for found in projects if found.preparation]
+        gaps = list_output_gaps(self.files, self.projects.values(), lambda: self.kustomizations)
+        return evaluate(self.view, compiled, output_gaps=[*gaps, *list_abandoned_output(self.view)])
+
+    @cached_property
+    def kustomizations(self) -> Kustomizations:
+        """The kustomizations outside the projects' output."""
+        return self.files.kustomizations(project.root for project in self.projects.values())
 
     @cached_property
     def outermost(self) -> set[str]:

@@ -84,6 +84,8 @@ def _diff_file(base: Side, head: Side, path: str) -> Patch:
     old, new = old or b"", new or b""
     if b"\0" in old + new or max(len(old), len(new)) > MAX_TEXT_FILE_BYTES:
         return Patch("", kind, note="the file is binary or too large to show")
+    if kind is ChangeKind.CHANGED and old != new and _without_ciphertext(old) == _without_ciphertext(new):
+        return Patch("", kind, note="its values were edited or encrypted again")
     # Any other file, such as `.env` or `.tfvars`, may consist of nothing but secrets.
     is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):
@@ -93,6 +95,10 @@ def _diff_file(base: Side, head: Side, path: str) -> Patch:
         kind,
         config_diff(old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)),
     )
+
+
+def _without_ciphertext(data: bytes) -> bytes:
+    return re.sub(rb"ENC\[[^\]\n]*\]|\nsops:(\n .*)*", b"", data)
 
 
 def _hide_secrets(path: str, lines: Sequence[str]) -> list[str]:

@@ -21,6 +21,7 @@ from kagent_render.review.changes import MAX_VALUE_CHARS, Change, ChangeKind, Pa
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX
 from kagent_render.review.fields import combine
 from kagent_render.review.model import Subject
+from kagent_render.review.summary import summarize_diff
 from kagent_render.review.topics import Effect, Topic
 
 RISK: Final = "!"
@@ -57,8 +58,8 @@ class Line:
     is_consequence: bool = False
 
 
-def describe_changes(subject: Subject) -> list[Line]:
-    """Return the lines for an agent or project, most important first."""
+def describe_changes(subject: Subject, *, explains_widening: bool) -> list[Line]:
+    """Return the lines for an agent or project, most important first. See `Review.explains_widening`."""
     by_topic: defaultdict[Topic, list[Change]] = defaultdict(list)
     for change in subject.changes:
         by_topic[change.topic].append(change)
@@ -77,7 +78,7 @@ def describe_changes(subject: Subject) -> list[Line]:
     lines = []
     for group in groups.values():
         text = _WRITERS.get(group[0].topic, _write_settings)(group, subject)
-        lines.append(_make_line(group, text))
+        lines.append(_make_line(group, text, explains_widening))
     order = [Effect.WIDENS, Effect.NARROWS, Effect.NEUTRAL]
     return sorted(
         lines,
@@ -169,25 +170,31 @@ def _group_key(change: Change) -> object:
     return change
 
 
-def _make_line(group: Sequence[Change], text: str) -> Line:
+def _make_line(group: Sequence[Change], text: str, explains_widening: bool) -> Line:
     first, effect = group[0], combine(change.effect for change in group)
     kind = first.kind if all(change.kind is first.kind for change in group) else ChangeKind.CHANGED
     is_sentence = first.topic in (topics.ABILITY, topics.PERMISSION)
     notes = list(dict.fromkeys(change.note for change in group if change.note))
     # Adding something usually widens, and removing it narrows. Only the other effects are spelled out.
-    if effect not in (
+    if explains_widening and effect not in (
         Effect.NEUTRAL,
         {ChangeKind.ADDED: Effect.WIDENS, ChangeKind.REMOVED: Effect.NARROWS}.get(kind),
     ):
         notes.insert(0, effect.value)
     elif first.topic == topics.LIMIT and effect is Effect.WIDENS:
-        notes.insert(0, "widens, because the default may be lower")
+        notes.insert(0, "the default may be lower")
     notes += ["only in the committed lock"] if first.lock_only else []
     patches = []
     for change in group:
         patches += [
             replace(patch, path=patch.path or (change.name if group[1:] else "")) for patch in change.patches
         ]
+    if (
+        not explains_widening
+        and _is_object_edit(first)
+        and summarize_diff(first.patches[0].lines).is_complete
+    ):
+        patches = []
     return Line(
         _SIGNS[kind],
         f"{text} ({'; '.join(notes)})" if notes else text,
@@ -305,13 +312,16 @@ def _write_binding(group: Sequence[Change], _subject: Subject) -> str:
     return f"header {header} for {host}: {_format_value(group[0])}"
 
 
+def _is_object_edit(change: Change) -> bool:
+    is_object = change.topic in (topics.DEPENDENCY, topics.OTHER)
+    return is_object and change.kind is ChangeKind.CHANGED and len(change.patches) == 1
+
+
 def _write_objects(group: Sequence[Change], _subject: Subject) -> str:
-    fields = f": {group[0].detail}" if group[0].detail and group[0].kind is ChangeKind.CHANGED else ""
-    # If one line changed, show it here, so that the reader need not find it in the diff.
-    edits = [line for patch in group[0].patches for line in patch.lines if line[:1] in "+-"]
-    if fields and [line[0] for line in edits] == ["-", "+"] and len("".join(edits)) < MAX_VALUE_CHARS:
-        fields += " " + " → ".join(line[1:].split(": ", 1)[-1].strip() for line in edits)
-    return format_list((change.name for change in group), 6) + fields or "the output"
+    names = format_list((change.name for change in group), 6) or "the output"
+    if _is_object_edit(group[0]):
+        return f"{names}: {summarize_diff(group[0].patches[0].lines).text or group[0].detail}"
+    return names
 
 
 _WRITERS: Final[Mapping[Topic, Callable[[Sequence[Change], Subject], str]]] = {

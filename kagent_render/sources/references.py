@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -249,11 +249,16 @@ def list_subjects(binding: Document) -> Iterator[NamespacedName]:
                 yield "", ANY
 
 
-def list_mentions(document: Document) -> Iterator[Reference]:
-    """Yield the accounts, Services and backends that an object may give a role to, or send requests to.
+@lru_cache(maxsize=8192)  # Each round of builds indexes the same objects again.
+def list_mentions(document: Document) -> tuple[Reference, ...]:
+    """Return the accounts, Services and backends that an object may give a role to, or send requests to.
 
     Any operator can define a kind that does either, so every kind counts unless it is known not to.
     """
+    return tuple(_find_mentions(document))
+
+
+def _find_mentions(document: Document) -> Iterator[Reference]:
     ref = document.ref
     if (
         _INERT_KINDS.fullmatch(ref.kind)

@@ -159,6 +159,9 @@ class UnreadFinder:
                 self._check_syntax(path) or unbuilt, grants=digest_units(self._list_documents(path))
             )
         is_values = self._is_kagent_values(path)
+        # A manifest in kagent's directory is no values file, but one that is invalid breaks the build.
+        if is_values and re.search(rb"(?m)^apiVersion:", data) and (gap := self._check_syntax(path)):
+            return replace(gap, grants=digest_units([data]))
         if is_values or (
             "values" in path.lower()
             and not path.startswith(".")

@@ -905,6 +905,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
             pod(env=secret_env("a") + env(API="https://a.example.com")),
         ),
         "login of the controller": (controller(), UNUSED_SERVERS),
+        "first use of an idle server": (controller() | UNUSED_SERVERS, tools("read", "read", server="b")),
         "snapshots": (sandbox(), sandbox(bucket="other/b")),
         "provider behind a gateway": (model_gateway(), model_gateway("gemini")),
         "address in a server's ConfigMap": (
@@ -1052,6 +1053,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "image repository": (unknown(), pod(image="example.net/orders:1")),
         "command of a known server": ({}, pod(command=["/bin/sh"])),
         "server that the controller runs": (controller(), UNUSED_SERVERS),
+        "path that only ends like a transport": (
+            hosted("https://db.example.com/a"),
+            hosted("https://db.example.com/amcp"),
+        ),
         "sidecar": ({}, pod({"initContainers": [{"name": "a", "image": OTHER}]})),
         "skill's repository": (shell(), files(agent=agent(spec={"skills": {"refs": [OTHER]}}))),
         "controller's image": (controller(), controller(OTHER)),
@@ -1514,6 +1519,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "first use of an idle server",
     "stronger account of an MCPServer",
     "read-only removed",
     *("stronger role", "another verb", "another namespace", "what another agent has", "another unknown tool"),
@@ -1549,6 +1555,10 @@ ROUTINE: dict[str, Scenario] = {
     "unused model": (
         {},
         files(more=model(apiKeySecret="other") | {"metadata": {"namespace": "ops", "name": "b"}}),
+    ),
+    "other transport of a server": (
+        hosted("https://db.example.com/a/mcp"),
+        hosted("https://db.example.com/a/sse"),
     ),
     "unused servers": ({}, UNUSED_SERVERS),
     "default model": ({}, files(agent=agent(modelConfig=None))),

@@ -73,6 +73,7 @@ def risks(repo: Repository, base: list[Json], head: list[Json]) -> set[str]:
         (FLUX, "--read-only --mask-secrets=false", "", "read-secrets *"),
         (FLUX, "", "suspend_flux_reconciliation", "change-cluster *"),
         ("mcp/fetch", "", "", "send-data"),
+        ("mcp/aws-documentation", "", "read_documentation", ""),
         ("ghcr.io/kagent-dev/doc2vec/mcp:1.1.14", "", "", ""),
         (TOOLS, "--read-only --tools=k8s", "", "read-secrets *"),
     ],
