@@ -38,10 +38,10 @@ nav:
   - guides/reviewing.md
   - guides/clusters.md
   - guides/hardening.md
-  - guides/adopting.md
+  - guides/locks.md
   - guides/migrating.md
   - guides/agent-plugins.md
-  - guides/other-tools.md
+  - guides/formatters.md
   - guides/python-api.md
 - Develop:
   - guides/developing.md
@@ -54,7 +54,7 @@ nav:
   - guides/schemas.md
   - guides/conformance.md
 - Deploy:
-  - guides/getting-started.md
+  - guides/serving.md
   - guides/local-backend.md
   - guides/trial.md
   - guides/gitops.md

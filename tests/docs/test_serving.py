@@ -16,7 +16,7 @@ from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
-_GUIDE = read_page("docs/guides/getting-started.md")
+_GUIDE = read_page("docs/guides/serving.md")
 _PROGRAM = (sys.executable, "-m", "kagent_apply.cli.main")
 _ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 _VARIABLE_OUTPUT = (
@@ -36,7 +36,7 @@ def normalize(text: str) -> str:
     return text
 
 
-def test_getting_started(tmp_path: Path) -> None:
+def test_serving_guide(tmp_path: Path) -> None:
     repository = tmp_path / "team"
     repository.mkdir()
     env = {"PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path / "state")}

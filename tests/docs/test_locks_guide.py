@@ -1,4 +1,4 @@
-"""Run the examples in `docs/guides/adopting.md`."""
+"""Run the examples in `docs/guides/locks.md`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.docs.markdown import code_blocks, read_page
 from tests.running import Run, run
 from tests.sources.git_repositories import git
 
-_PAGE = read_page("docs/guides/adopting.md")
+_PAGE = read_page("docs/guides/locks.md")
 
 
 def _file(path: str) -> Any:
