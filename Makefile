@@ -63,7 +63,7 @@ upstream-crds: ## Download the upstream CRDs that the integration tests compare 
 docs: .venv/.ready ## Build the documentation into build/site; fails on broken links
 	NO_MKDOCS_2_WARNING=1 $(if $(REPOSITORY_URL),REPOSITORY_URL=$(REPOSITORY_URL)) $(BIN)/mkdocs build --strict
 
-generate: .venv/.ready ## Regenerate the CLI and risk references, and the README's screenshot
+generate: .venv/.ready ## Regenerate the CLI and risk references, and the README's pictures
 	$(BIN)/python -m scripts.cli_reference
 	$(BIN)/python -m scripts.risk_reference
 	$(BIN)/python -m scripts.screenshot

@@ -34,15 +34,10 @@ nav:
 - Start:
   - Home: index.md
   - concepts.md
-- Review:
+- See, fix and gate:
   - guides/reviewing.md
-  - guides/clusters.md
   - guides/hardening.md
-  - guides/locks.md
-  - guides/migrating.md
-  - guides/agent-plugins.md
-  - guides/formatters.md
-  - guides/python-api.md
+  - guides/clusters.md
 - Develop:
   - guides/developing.md
   - guides/conversations.md
@@ -51,17 +46,23 @@ nav:
   - guides/skills.md
   - guides/approvals.md
   - guides/checkpoints.md
-  - guides/schemas.md
   - guides/conformance.md
-- Deploy:
-  - guides/serving.md
-  - guides/local-backend.md
-  - guides/trial.md
+- Render:
+  - guides/locks.md
+  - guides/upgrading.md
+  - guides/migrating.md
+  - guides/agent-plugins.md
+  - guides/schemas.md
+  - guides/formatters.md
+  - guides/python-api.md
+- Sync:
   - guides/gitops.md
   - guides/environments.md
   - guides/branches.md
-  - guides/upgrading.md
-- Operate:
+- Serve:
+  - guides/serving.md
+  - guides/local-backend.md
+  - guides/trial.md
   - guides/operating.md
   - guides/access-control.md
 - Reference:

@@ -26,6 +26,14 @@ def walk_commands(
                 yield from walk_commands(child, child_name, context)
 
 
+def _list_flags(flags: list[str], shared: list[list[Option]]) -> str:
+    """List a command's shared flags. The connection flags always come together, so they are named once."""
+    connection = {same[0].opts[-1] for same in shared if same[0].section == "Connection"}
+    if connection and connection <= set(flags):
+        return ", ".join(["connection options", *(f"`{flag}`" for flag in flags if flag not in connection)])
+    return ", ".join(f"`{flag}`" for flag in flags)
+
+
 def generate_page(program: str) -> str:
     """Return the reference page of a program as Markdown. Options that commands share are described once."""
     contexts = list(walk_commands(PROGRAMS[program], program))
@@ -50,9 +58,7 @@ def generate_page(program: str) -> str:
         sections.append(f"{'##' if context.parent else '#'} {context.command_path}\n")
         sections.append(f"```text\n{context.get_help()}\n```\n")
         if flags:
-            sections.append(
-                f"[Shared options](#shared-options): {', '.join(f'`{flag}`' for flag in flags)}\n"
-            )
+            sections.append(f"[Shared options](#shared-options): {_list_flags(flags, shared)}\n")
     formatter = click.HelpFormatter(width=100)
     Command(None, params=[same[0] for same in shared]).format_options(contexts[0], formatter)
     sections.append(f"## Shared options\n\n```text\n{formatter.getvalue().strip()}\n```\n")

@@ -1,6 +1,6 @@
 """Produce a real message for each reason code from the examples in `reason_examples.md`.
 
-Run this module to update the messages in `docs/reference/reasons.md` and regenerate `explanations.json`.
+Run this module to regenerate `explanations.json` from `docs/reference/reasons.md`.
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 import shutil
-import tempfile
 from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -64,7 +63,7 @@ PAGE = "docs/reference/reasons.md"
 EXPLANATIONS = REPOSITORY / "kagent_render/common/diagnostics" / EXPLANATIONS_FILE
 
 _EXAMPLES = "tests/docs/reason_examples.md"
-_SEVERITY = re.compile(r"^(?:Warning|Note|Warning or note): ")
+_SEVERITY = re.compile(r"^(Error|Warning|Note)( or \w+)?: ")
 _LINK = re.compile(r"\[(.+?)\]\([^)]+\)", re.DOTALL)
 
 
@@ -315,11 +314,6 @@ def _read_section_setup() -> dict[str, list[Block]]:
     return setup
 
 
-def documented_message(entry: str) -> str:
-    """Return the sample message in an entry of the reference page."""
-    return code_blocks(entry, "text")[0].text
-
-
 def run_example(reason: Reason, root: Path) -> str:
     """Run a reason's example in `root` and return its message, or an empty string if there is none."""
     entry = read_entries(_EXAMPLES)[reason]
@@ -357,21 +351,8 @@ def _format_blocked(document: dict[str, Any]) -> str:
     return "{type}={status} {reason}: {message}\n".format(**blocked)
 
 
-def update_files() -> None:
-    """Update the messages on the page, then regenerate the bundled explanations."""
-    text = read_page(PAGE)
-    for name, entry in read_entries(PAGE).items():
-        with tempfile.TemporaryDirectory() as directory:
-            message = run_example(Reason(name), Path(directory))
-        before = f"```text\n{documented_message(entry)}```\n\n**Fix.**"
-        assert entry.count(before) == 1, name
-        text = text.replace(entry, entry.replace(before, f"```text\n{message}```\n\n**Fix.**"))
-    (REPOSITORY / PAGE).write_text(text, encoding="utf-8")
-    EXPLANATIONS.write_text(build_explanations(), encoding="utf-8")
-
-
 def _parse_explanation(entry: str) -> dict[str, str]:
-    description = _SEVERITY.sub("", _strip_links(entry.partition("```")[0]))
+    description = _SEVERITY.sub("", _strip_links(entry.partition("**Fix.**")[0]))
     summary = re.split(r"(?<=\.) ", description)[0]
     return {"summary": summary, "description": description, "fix": _strip_links(entry.split("**Fix.**")[1])}
 
@@ -387,4 +368,4 @@ def _strip_links(text: str) -> str:
 
 
 if __name__ == "__main__":
-    update_files()
+    EXPLANATIONS.write_text(build_explanations(), encoding="utf-8")

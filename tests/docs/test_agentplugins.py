@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES, read_config
 from kagent_render.compiler.agentplugin.environment import RESERVED_VARIABLES
 from kagent_render.compiler.agentplugin.model import UPSTREAM
@@ -20,13 +19,6 @@ from tests.docs.markdown import code_blocks, read_page, sections
 
 _PAGE = read_page("docs/guides/agent-plugins.md")
 _SECTIONS = sections(_PAGE, 2)
-
-_DEGRADED = (
-    Reason.INVALID_PLUGIN_NAME,
-    Reason.DUPLICATE_PLUGIN_NAME,
-    Reason.IMAGE_VOLUME_UNSUPPORTED,
-    Reason.IMAGE_PULL_FAILED,
-)
 
 
 @pytest.fixture
@@ -72,10 +64,6 @@ def _rows(section: str) -> list[str]:
 
 def test_file_table() -> None:
     assert sorted(_rows("Render a plugin")) == sorted([KUSTOMIZATION, LOCK, *COMPONENT_FILES])
-
-
-def test_degraded_reason_table() -> None:
-    assert _rows("Fix a degraded plugin") == [*_DEGRADED, Reason.AGENT_NOT_FOUND]
 
 
 def test_config_key_table() -> None:

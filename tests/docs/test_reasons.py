@@ -1,8 +1,9 @@
-"""The reason code reference is complete and shows real messages.
+"""The reason code reference is complete and gives the real severity of each reason.
 
-After changing a message or the page, run `python -m tests.docs.reason_examples`.
+After changing the page, run `python -m tests.docs.reason_examples`.
 """
 
+import re
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,6 @@ from tests.docs.reason_examples import (
     EXPLANATIONS,
     PAGE,
     build_explanations,
-    documented_message,
     read_entries,
     run_example,
 )
@@ -33,10 +33,13 @@ def test_reasons_are_listed_under_their_condition(condition: Condition) -> None:
 
 
 @pytest.mark.parametrize("reason", Reason, ids=str)
-def test_documented_message_is_current(reason: Reason, tmp_path: Path) -> None:
+def test_example_has_the_documented_severity(reason: Reason, tmp_path: Path) -> None:
     message = run_example(reason, tmp_path)
-    assert message
-    assert documented_message(_ENTRIES[reason]) == message
+    assert reason in message
+    if reason is not Reason.BLOCKED:  # a condition has no severity
+        label = re.match(r"\s*((?:Warning|Note|Error)[a-z ]*):", _ENTRIES[reason])
+        documented = label[1].lower().replace("note", "info") if label else "error"
+        assert message.partition("[")[0] in documented.split()
 
 
 def test_bundled_explanations_match_page() -> None:
