@@ -91,20 +91,21 @@ def format_ability(ways: Sequence[ToolPower]) -> str:
     """Describe a group of `group_by_ability`, such as `read Secrets in all namespaces, without approval`."""
     approval = "with approval" if ways[0].tool.needs_approval else "without approval"
     basis = ways[0].basis
-    return f"{_format_phrase(ways)}, {approval}" + ("" if basis == "direct" else f" ({basis})")
+    return f"{format_phrase(ways)}, {approval}" + ("" if basis == "direct" else f" ({basis})")
 
 
 def format_abilities(ways: Sequence[ToolPower]) -> str:
     """Describe several abilities that need no approval, in one sentence."""
     phrases: dict[str, list[str]] = {basis: [] for basis in _BASES}
     for group in group_by_ability(ways) or [list(ways)]:
-        phrases[group[0].basis].append(_format_phrase(group))
+        phrases[group[0].basis].append(format_phrase(group))
     forms = ("{}", "indirectly {}", "{} (assumed)")
     parts = [form.format(", ".join(said)) for form, said in zip(forms, phrases.values(), strict=True) if said]
     return f"{'; '.join(parts)}, without approval"
 
 
-def _format_phrase(ways: Sequence[ToolPower]) -> str:
+def format_phrase(ways: Sequence[ToolPower]) -> str:
+    """Describe a group of `group_by_ability` without its approval and basis."""
     power = ways[0].power
     by_qualifier: defaultdict[str, list[ToolPower]] = defaultdict(list)
     unqualified = {way.power.namespace for way in ways if not way.power.qualifier}

@@ -41,7 +41,7 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.kinds import HelmSource, Source
-from kagent_render.sources.references import is_installation
+from kagent_render.sources.references import is_agent, is_installation
 from kagent_render.sources.routes import find_addresses, matches_selector, pod_template
 
 _P = ParamSpec("_P")
@@ -366,7 +366,9 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
 
     An unknown object that names its account counts too, and so does the repository of a skill that a shell
     can run. For a server outside the catalog and for an AgentPlugin, so do the roles, the whole URL, and the
-    arguments, variables and configuration, apart from logging.
+    arguments, variables and configuration, apart from logging. A URL may end in `/mcp` or `/sse`.
+
+    If Git installs kagent, a server that no agent uses counts too, but does not excuse its first use.
     """
     for pod in profile.pods:
         yield from _list_pod_grants(pod, is_opaque=pod.document.ref.kind in ("AgentPlugin", "PlatformAgent"))
@@ -791,7 +793,9 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     """Grant the content, without comments, of something that we could not read and that matters.
 
     It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
-    of a kagent kind counts too, as do excluded files and output that the manifests do not explain.
+    of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
+    values for image tags, resources, scheduling, timeouts and logging do not, nor does turning off one of
+    kagent's bundled agents.
     """
     for gap in profile.gaps:
         for digest in gap.grants:
@@ -808,9 +812,10 @@ def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
     for key, value in as_mapping(unknown.get("spec")).items():
         step, inner = step_at(document, "spec", key), format_names(as_mapping(value))
         text = f"has a setting whose effect is unknown in spec.{key} {inner and f'({inner})'}".strip()
-        yield Grant(
-            (document.ref.kind, namespace, document.ref.name, key, freeze(value)), step.text, text, (step,)
-        )
+        # An agent keeps its own grants when it is renamed.
+        name = None if is_agent(document) else document.ref.name
+        setting = document.ref.kind, namespace, name, key, freeze(value)
+        yield Grant(setting, step.text, text, (step,), is_per_agent=name is None)
 
 
 RULES: Final[Mapping[str, Callable[[Profile], Iterable[Grant]]]] = {

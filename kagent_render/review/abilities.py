@@ -17,6 +17,7 @@ from kagent_render.access.report import (
     format_names,
     format_path,
     format_permissions,
+    format_phrase,
     group_by_ability,
     group_by_path,
     summarize_ability,
@@ -85,9 +86,10 @@ def _compare_tools(old: Sequence[Profile], new: Profile, *, has_finding: bool) -
     lost = [way for way in _list_ways(_subtract(before, after)) if way.power.ability is not Ability.UNKNOWN]
     for ways in group_by_ability(lost):
         verb = "has fewer ways to" if _has_part(after, ways) else "can no longer"
-        yield replace(
-            _loss(topics.ABILITY, f"{verb} {format_ability(ways)}"), ability=summarize_ability(ways)
-        )
+        # "No longer without approval" would suggest that it still can with one.
+        remains = any(way.power.ability is ways[0].power.ability for way in _list_ways(after))
+        text = format_ability(ways) if remains else format_phrase(ways)
+        yield replace(_loss(topics.ABILITY, f"{verb} {text}"), ability=summarize_ability(ways))
 
 
 def _list_ways(grants: Iterable[Grant]) -> list[ToolPower]:

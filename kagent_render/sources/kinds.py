@@ -40,7 +40,7 @@ from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
-from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize
+from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize, split_values
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -909,7 +909,7 @@ class HelmSource(Source):
                 failure.diagnostics[0],
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
-                [[chart, installation, list(filter(None, self._values)), None if is_complete else specs]],
+                split_values(self._values, [chart, installation, None if is_complete else specs]),
             )
             return
         self.is_built = True
@@ -918,14 +918,16 @@ class HelmSource(Source):
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]
             for condition in str(dependency.get("condition") or "").split(","):
                 fields.append(condition.strip().split("."))
-            values = [get_field(layer, *keys) for layer in self._values for keys in fields]
+            own = [get_field(layer, *fields[0]) for layer in self._values]
+            shared = [get_field(layer, *keys) for layer in self._values for keys in fields[1:]]
+            values = [own, shared]
             chart = _identify_chart(dependency["repository"], dependency.get("name"), dependency["version"])
             is_related = _names_agents(chart) or _AGENT_VALUES.search(repr(values)) or not self.objects
             self._add_gap(
                 problem,
                 [dependency, options, values],
                 (path for path in inputs if "/templates/" not in f"/{path}"),
-                [[chart, installation, values]] if is_related else [],
+                split_values(own, [chart, installation, shared]) if is_related else [],
             )
         self._add_cluster_gaps(everything, inputs)
 

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.manifests.objects import get_field
 
-CREDENTIAL_KEY: Final = re.compile(r"(?i)(api_?key|access_?key|password|token|(client|cookie)_?secret)$")
+CREDENTIAL_KEY: Final = re.compile(r"(?i)((api|access|license)_?key|password|token|(client|cookie)_?secret)$")
 """Matches the name of a Helm value that holds one credential, and so cannot configure anything."""
 
 _QUOTED: Final = r""""(?:\\.|\$\{[^{}\n]*\}|[^"\\\n])*+"|'[^'\n]*'"""
@@ -32,6 +33,35 @@ _WAIT_FLAG: Final = re.compile(r"\\\n|--(wait|atomic|debug|create-namespace|time
 _INERT_KEYS: Final = ("sops", "syncPolicy", "ignoreDifferences", "dependsOn", "interval")
 _INERT_ATTRIBUTES: Final = ("depends_on", "description", "tags", "timeout", "wait")
 _MAX_DEPTH: Final = 50
+
+_TUNING: Final = re.compile(
+    r"(?i)(global\.|(.*\.)?image\.)?tag|providers\.\w+\.(model|config\.options)"
+    r"|(.*\.)?(resources\.(requests|limits)|replicas|replicaCount|\w*pullPolicy|nodeSelector|tolerations|affinity)"
+    r"|.*(timeout(_?seconds)?|keep_?alive|log[_.]?level)"
+)
+"""Matches the paths of the Helm values that, by convention, set something for which no rule has a grant."""
+_BUNDLED: Final = {
+    "agents": (
+        "argo-rollouts-agent",
+        "cilium-debug-agent",
+        "cilium-manager-agent",
+        "cilium-policy-agent",
+        "helm-agent",
+        "istio-agent",
+        "k8s-agent",
+        "kgateway-agent",
+        "observability-agent",
+        "promql-agent",
+    ),
+    "tools": ("grafana-mcp", "querydoc"),
+}
+_SWITCHES: Final = [
+    f"{prefix}{name}.enabled"
+    for group, names in _BUNDLED.items()
+    for name in names
+    for prefix in ("", f"{group}.")
+]
+"""The values that turn off the agents and servers of kagent's chart. Their place depends on its version."""
 
 
 @dataclass(eq=False)
@@ -71,6 +101,45 @@ def normalize(value: object) -> object:
         return [normalize(item) for item in value]
     # Inline values, patches and templates are files in a string.
     return strip_comments(value) if isinstance(value, str) and "\n" in value else value
+
+
+def split_values(layers: Sequence[object], release: object = None) -> list[object]:
+    """Return the units of a release that was not built. Of its `layers` of Helm values, the last wins.
+
+    Deleting a value restores a default that we do not know, so the values are one unit. But each bundled
+    agent that may be on is a unit of its own, so that turning one off passes.
+    """
+    rest = digest_units([[release, *filter(None, (without_tuning(layer, _SWITCHES) for layer in layers))]])
+    units: list[object] = [*rest]
+    for switch in _SWITCHES:
+        states = [get_field(layer, *switch.split(".")) for layer in layers]
+        state = next((state for state in reversed(states) if state is not None), None)
+        if state is not False:
+            units += [[*rest, switch, None], [*rest, switch, state]]
+    return units
+
+
+def without_tuning(values: object, switches: Sequence[str] = (), path: str = "") -> object:
+    """Return Helm values without those that match `_TUNING`, and without the booleans at `switches`."""
+    if isinstance(values, list) and path.lower().endswith("env."):
+        return [item for item in values if not _is_tuning_variable(item)]
+    if not isinstance(values, dict):
+        return values
+    kept = {}
+    for key, value in values.items():
+        # A chart may run a value as a template, which can print anything.
+        if _TUNING.fullmatch(f"{path}{key}") and not re.search(r"\{\{|\\n", repr(value)):
+            continue
+        if f"{path}{key}" in switches and isinstance(value, bool):
+            continue
+        rest = without_tuning(value, switches, f"{path}{key}.")
+        if rest or not value:
+            kept[key] = rest
+    return kept
+
+
+def _is_tuning_variable(item: object) -> bool:
+    return bool(_TUNING.fullmatch(f"env.{get_field(item, 'name')}") and get_field(item, "value"))
 
 
 def strip_comments(text: str) -> str:

@@ -40,7 +40,9 @@ from kagent_render.sources.units import (
     split_code,
     split_commands,
     split_statements,
+    split_values,
     strip_comments,
+    without_tuning,
 )
 
 _PROGRAMS: Final = {
@@ -57,7 +59,8 @@ _HELM_COMMAND: Final = re.compile(rb"(?i)\bhelm[)}]? +(?:\S+ +){0,4}?(?:install|
 _CHART_VALUES: Final = re.compile(r"kagent|kagent-tools|kmcp|(k8s|helm|istio|kgateway|promql)-agent")
 _ESCAPED_IMPORT: Final = re.compile(rb"""\bimport(str|bin)?\s*["'][^"'\n]*\\""")
 _FILE_NAME: Final = re.compile(rb"[\w./-]+")
-_NOT_VALUES: Final = ("mkdocs.yml", "mkdocs.yaml", "_test.yaml")  # Documentation, and helm-unittest's suites.
+_NOT_VALUES: Final = ("mkdocs.yml", "mkdocs.yaml", "_test.yaml", "Chart-template.yaml")
+"""Documentation, helm-unittest's suites, and the file from which kagent generates a `Chart.yaml`."""
 _TERRAFORM: Final = (".tf", ".tofu", ".tfvars")
 # The types of Terraform resource that put objects into a cluster, and those that give an account its rights.
 _DEPLOYING_TYPE: Final = re.compile(
@@ -171,7 +174,9 @@ class UnreadFinder:
                 path,
                 "nothing in the repository builds this file",
                 _LIST_THE_CHART,
-                units=[data] if is_values and not path.endswith(_NOT_VALUES) else [],
+                units=split_values(self._read_layers(path))
+                if is_values and not path.endswith(_NOT_VALUES)
+                else [],
             )
             return replace(gap, content=parse_values(data), restricts=True)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
@@ -364,7 +369,9 @@ class UnreadFinder:
             for name in dict.fromkeys(_PATH.findall(text)):
                 for path in self._find_named(unit.path, name.encode()):
                     files.add(path)
-                    text = text.replace(name, "FILE") + f" {normalize(self._read(path))!r}"
+                    text = (
+                        text.replace(name, "FILE") + f" {[*map(without_tuning, self._read_layers(path))]!r}"
+                    )
             texts.append(text)
             for name in _VARIABLE.findall(text):
                 found = definitions.get((posixpath.dirname(unit.path), name), ())
@@ -508,6 +515,11 @@ class UnreadFinder:
         return replace(
             gap, content=[body, inputs, *map(self._read, files)], line=document.position(("kind",)).line
         )
+
+    def _read_layers(self, path: str) -> list[object]:
+        """Return the YAML documents of a file, or else its text without comments."""
+        content = normalize(self._read(path))
+        return content if isinstance(content, list) else [content]
 
     def _read_text(self, path: str) -> str:
         return strip_comments(self._read(path).replace(b"\0", b"").decode(errors="replace"))

@@ -262,6 +262,10 @@ def removal(base: Json, removed: Json) -> Scenario:
     return base | removed, dict.fromkeys(removed)
 
 
+def values(old: str, new: str) -> Scenario:
+    return {"kagent/values.yaml": f"registry: a\n{old}"}, {"kagent/values.yaml": f"registry: a\n{new}"}
+
+
 def config_map(**data: str) -> Json:
     return files(config=manifest("ConfigMap", "ops/config", data=data))
 
@@ -1494,6 +1498,23 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "unread": {
+        "bundled agent turned on": values("k8s-agent: {enabled: false}", "k8s-agent: {enabled: true}"),
+        "bundled agent left to its default": values("agents: {k8s-agent: {enabled: false}}", ""),
+        "bundled agent that may have been off": values("", "k8s-agent: {enabled: true}"),
+        "switch moved": values("k8s-agent: {enabled: false}", "agents: {k8s-agent: {enabled: false}}"),
+        "switch deleted by a later layer": values(
+            "k8s-agent: {enabled: false}", "k8s-agent: {enabled: false}\n---\nk8s-agent: {enabled: null}"
+        ),
+        "login proxy turned off": values("", "oauth2-proxy: {enabled: false}"),
+        "resources of a role": values("rbac: {resources: [pods]}", "rbac: {resources: [secrets]}"),
+        "YAML inside a tag": values("tag: a", 'tag: "a\\nhostPID: true"'),
+        "Secret in a tuning variable": values(
+            "", "env: [{name: TIMEOUT, valueFrom: {secretKeyRef: {name: a}}}]"
+        ),
+        "unknown field of a second agent": (
+            files(agent=[agent(spec={"future": 1}), agent(name="b")]),
+            files(agent=[agent(spec={"future": 1}), agent(name="b", spec={"future": 1})]),
+        ),
         "Terraform installs kagent": (
             {},
             {"main.tf": 'resource "helm_release" "a" {\n  chart = "kagent"\n}\n'},
@@ -1519,6 +1540,8 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "bundled agent turned on",
+    "bundled agent left to its default",
     "first use of an idle server",
     "stronger account of an MCPServer",
     "read-only removed",
@@ -1559,6 +1582,14 @@ ROUTINE: dict[str, Scenario] = {
     "other transport of a server": (
         hosted("https://db.example.com/a/mcp"),
         hosted("https://db.example.com/a/sse"),
+    ),
+    "tuning in unread values": values(
+        "ui: {image: {tag: a}}",
+        "ui: {image: {tag: b}, resources: {limits: {cpu: 1}}, env: [{name: LOG_LEVEL, value: debug}]}",
+    ),
+    "renamed agent with an unknown field": (
+        files(agent=agent(spec={"future": 1})),
+        files(agent=agent(name="b", spec={"future": 1})),
     ),
     "unused servers": ({}, UNUSED_SERVERS),
     "default model": ({}, files(agent=agent(modelConfig=None))),

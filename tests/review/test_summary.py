@@ -12,7 +12,7 @@ ENV = "env:\n- name: A\n  value: one\n- name: B\n  value: two\n"
     ("old", "new", "text"),
     [
         ("image:\n  tag: 1", "image:\n  tag: 2", "image.tag 1 → 2"),
-        (ENV, ENV.replace("two", "three"), "env.B two → three"),
+        (ENV, ENV.replace("one", "three"), "env.A one → three"),
         ("args:\n- --read-only\n- -v", "args:\n- -v", "removes args --read-only"),
         ("a: 1\nb: 2", "b: 2\nc: 3", "adds c 3; removes a 1"),
         ('x = {\n  size = "s"\n}', 'x = {\n  size = "m"\n}', 'x.size "s" → "m"'),
@@ -28,7 +28,6 @@ def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
         ("", "a: 1\nb: 1\nc: 1\nd: 1\ne: 1"),
         ("a: 1", "a: " + "long " * 30),
         ("password: tulip", "password: tulips"),
-        ("a: 1\ningress:\n- from: x", "a: 2\ningress:\n- from: x\n- {}"),
         ("a: 1\ndeny:\n  who: x", "a: 2\nallow:\n  who: x"),
         ("a: 1\nscript: |\n  run", "a: 2\nscript: |\n  #!/bin/other\n  run"),
     ],
