@@ -158,7 +158,7 @@ class Settings(BaseModel):
     )
 
     cluster: bool = _cluster(
-        False, "", "Serve the PreparedRevisions in the cluster. --repo then only supplies vendored skills."
+        False, "", "Serve the PreparedRevisions in the cluster. --repo then only supplies skills."
     )
     kubeconfig: Path | None = _cluster(None, "FILE", "Default: the Pod's service account, then $KUBECONFIG.")
     namespaces: Namespaces = _cluster((), "NAME,…", "Namespaces to serve. Default: all.")

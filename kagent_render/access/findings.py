@@ -220,7 +220,7 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[
             if text == tool_powers[0].tool.name:
                 cause = cause._replace(field=at)
     else:
-        message, detail = _write_sentences(gains, dropped), str(cause)
+        message, detail = _write_sentences(cause, gains, dropped), str(cause)
     position = cause.position or SourcePosition("", 1, 1)
     agents = {f"{gain.profile.namespace}/{gain.profile.name}" for gain in gains if gain.profile.document}
     message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
@@ -228,7 +228,7 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[
     return Finding(rule, message, detail, tuple(sorted(agents)), environment, position.path, position.line)
 
 
-def _write_sentences(gains: Sequence[_Gain], dropped: Sequence[Grant]) -> str:
+def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Grant]) -> str:
     """Write a sentence for each subject. `dropped` has the grants that only the base has."""
     texts: defaultdict[str, dict[str, None]] = defaultdict(dict)
     for _, grant, lost in gains:
@@ -240,8 +240,12 @@ def _write_sentences(gains: Sequence[_Gain], dropped: Sequence[Grant]) -> str:
     sentences, said = [], {gain.grant.text for gain in gains}
     for subject, parts in texts.items():
         # A reviewer judges a new host differently if it replaces another.
-        before = {old.text for old in dropped if subject and old.subject == subject} - {"", *said}
-        suffix = f" (before: {format_names(sorted(before))})" if before else ""
+        before = {old.text for old in dropped if subject and old.subject == subject} - {""}
+        suffix = ""
+        if before - said:
+            suffix = f" (before: {format_names(sorted(before - said))})"
+        elif before >= parts.keys() and cause.document:
+            suffix = f" ({cause.text} changed)"
         sentences.append(f"{subject} {format_names(parts)}{suffix}".strip())
     if all(gain.profile.is_unused for gain in gains):
         sentences.append(NOT_IN_USE)

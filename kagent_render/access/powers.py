@@ -239,7 +239,9 @@ class Accounts:
         environment, title = self._environment, f"ServiceAccount {'/'.join(name)}"
         roles = environment.rbac.list_roles(name)
         # A binding in Git is no proof that there is no other. Kubernetes creates `default` without roles.
-        is_defined = not environment.assumed.issuperset(environment.find("ServiceAccount", *name))
+        copies = set(environment.find("ServiceAccount", *name))
+        # An account that may not be deployed counts only for a Pod that may not be either.
+        is_defined = bool(copies if user.document in environment.assumed else copies - environment.assumed)
         if not (is_defined or is_generated or name[1] == "default"):
             assumption = assumption or f"{title} was not found"
         if assumption := assumption or environment.assumption:

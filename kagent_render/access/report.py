@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from typing import Any, Final
 
 from kagent_render.access.claims import ANNOTATION
@@ -129,8 +129,10 @@ def format_path(ways: Sequence[ToolPower]) -> str:
     steps = [
         tool.member and f"sub-agent {tool.member}",
         f"{names} of {tool.origin}" if tool.server else tool.origin,
-        *power.via,
     ]
+    # All objects of a downloaded chart have the position of its release.
+    for previous, step in pairwise((tool.origin, *power.via)):
+        steps.append(step.text if step.position == previous.position else step)
     return "; ".join([" → ".join(str(step) for step in steps if step), *sorted(power.assumptions)])
 
 

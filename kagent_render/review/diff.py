@@ -91,6 +91,7 @@ from kagent_render.review.snapshot import (
 )
 from kagent_render.review.unmodeled import compare_unmodeled
 from kagent_render.review.unreviewed import find_unreviewed
+from kagent_render.review.wording import format_list
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
@@ -355,13 +356,16 @@ class _ReviewBuilder:
 
     def _list_causes(self) -> Iterator[str]:
         for label, new in self._head.charts.items():
-            old = self._base.charts.get(label, new)
-            if old.version != new.version:
-                yield f"chart {new.name} {old.version or 'latest'} → {new.version or 'latest'}"
-        for source in self._head.inventory.sources:
-            if source.matters and source.is_built and self._base.has_failed(source):
-                yield f"{source.label} did not build before, so all that it deploys counts as new"
-                return
+            versions = [chart.version or "latest" for chart in (self._base.charts.get(label, new), new)]
+            if versions[0] != versions[1]:
+                yield f"chart {new.name} {' → '.join(versions)}"
+        for side, other, text in (
+            (self._base, self._head, "no longer builds"),
+            (self._head, self._base, "did not build before, so what it deploys counts as new"),
+        ):
+            built = [source for source in side.inventory.sources if source.matters and source.is_built]
+            if labels := [source.label for source in built if other.has_failed(source)]:
+                yield f"{format_list(labels, 2)} {text}"
         # A chart that was not built may install it too.
         if bool(self._base.installation) != bool(self._head.installation) and not self._unreviewed:
             yield "kagent is now installed" if self._head.installation else "kagent is no longer installed"

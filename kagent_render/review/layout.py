@@ -111,7 +111,7 @@ def build_blocks(review: Review) -> list[Block]:
 
 def _describe_findings(review: Review) -> Iterator[Block]:
     """Yield each finding once, under the agents that it affects."""
-    unreviewed = {file.path for file in review.unreviewed}
+    unreviewed = {path for file in review.unreviewed for path in (file.path, file.origin)}
     alike: defaultdict[str, list[Finding]] = defaultdict(list)
     for finding in review.findings:
         # An unread file is shown with its diff, under "Not reviewed".
@@ -128,6 +128,11 @@ def _describe_findings(review: Review) -> Iterator[Block]:
             line = replace(
                 line, text=f"{text} ({first.file}{f':{first.line}' if first.line else ''})", detail=""
             )
+        if (
+            affected != heading
+            and (count := len({agent for found in findings for agent in found.agents})) > 2
+        ):
+            affected = f"{count} of them"
         lines.append(line if affected in ("", heading) else replace(line, text=f"{affected}: {line.text}"))
     if lines:
         yield Block(heading, lines)
@@ -188,6 +193,7 @@ def _describe_test(case: CaseChange) -> Line:
 def _describe_unreviewed(review: Review) -> Iterator[Line]:
     by_cause: defaultdict[tuple[str, str], list[Patch]] = defaultdict(list)
     risky = {finding.file for finding in review.findings}
+    risky.update([file.path for file in review.unreviewed if file.origin in risky])
     for file in sorted(review.unreviewed, key=lambda file: file.path not in risky):
         by_cause[f"{file.message} [{file.reason.value}]", file.remedy].append(
             replace(file.patch, path=file.path)
@@ -196,10 +202,8 @@ def _describe_unreviewed(review: Review) -> Iterator[Line]:
         names, first = format_list((patch.path for patch in patches), _MAX_NAMES), patches[0]
         edit = "deleted" if first.kind is ChangeKind.REMOVED else summarize_diff(first.lines).text
         shown = patches if patches[1:] else [replace(first, path="")]
-        text, detail = f"{names}: {cause}", remedy
-        if edit:
-            text, detail = f"{names}: {edit}", f"{cause}; {remedy}"
-        yield Line(RISK if first.path in risky else WARNING, text, Effect.WIDENS, tuple(shown), detail)
+        mark, detail = RISK if first.path in risky else WARNING, " · ".join(filter(None, [edit, remedy]))
+        yield Line(mark, f"{names}: {cause}", Effect.WIDENS, tuple(shown), detail)
 
 
 def _name_paths(lines: Sequence[Line]) -> list[Line]:

@@ -357,7 +357,8 @@ class CaseChange:
 class Unreviewed:
     """A file that may affect agents in ways that are unknown. All of its text is untrusted.
 
-    `patch` is the file's diff. It is empty in the output of `show`.
+    `patch` is the file's diff. It is empty in the output of `show`. `origin` is the file that defines the
+    source that reads this one.
     """
 
     path: str
@@ -365,6 +366,7 @@ class Unreviewed:
     message: str
     remedy: str
     patch: Patch = field(default_factory=lambda: Patch("", ChangeKind.CHANGED))
+    origin: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Return the file as JSON data."""

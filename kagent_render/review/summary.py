@@ -25,14 +25,13 @@ class DiffSummary(NamedTuple):
 def summarize_diff(lines: Sequence[str]) -> DiffSummary:
     """Name the first few settings that the lines of a unified diff change, add or remove."""
     values: dict[str, dict[str, list[str]]] = {}
-    edits = list(_list_edits(lines))
+    edits = [*_list_edits(lines, "+"), *_list_edits(lines, "-")]  # What is new matters most.
     for sign, name, value in edits:
         values.setdefault(name, {"-": [], "+": []})[sign].append(value)
     # A line without a value can matter too, as `allow:` in place of `deny:` does.
     is_complete = len(values) <= _MAX_ITEMS and len(edits) == sum(line[:1] in "+-" for line in lines)
     items = []
-    # What is new matters more than what is gone.
-    for name, by_sign in sorted(values.items(), key=lambda item: not item[1]["+"]):
+    for name, by_sign in values.items():
         old, new = _shorten(" ".join(by_sign["-"])), _shorten(" ".join(by_sign["+"]))
         is_complete &= bool(name) and old != new and "…" not in old + new
         if old == new:  # It has moved, or the difference is hidden.
@@ -47,14 +46,14 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
     return DiffSummary("; ".join(filter(None, items)), is_complete)
 
 
-def _list_edits(lines: Iterable[str]) -> Iterator[tuple[str, str, str]]:
-    """Yield the sign, the name and the value of each changed line. A name includes that of its parent."""
+def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str]]:
+    """Yield the sign, the name and the value of each line with the sign `side`. A name includes its parent."""
     parents: list[tuple[int, str]] = []
     for line in lines:
         sign, text = line[:1], line[1:].strip()
         if sign == "@":
             parents.clear()
-        if sign == "@" or text.startswith(("#", "//")) or not text.strip("{}[](),-"):
+        if sign not in (side, " ") or text.startswith(("#", "//")) or not text.strip("{}[](),-"):
             continue
         entry = text.removeprefix("- ")
         column = line.index(entry, 1)
@@ -72,7 +71,7 @@ def _list_edits(lines: Iterable[str]) -> Iterator[tuple[str, str, str]]:
             continue
         if key not in ("", "value"):
             names.append(key)
-        if sign != " ":
+        if sign == side:
             yield sign, ".".join(names[-2:]), value
 
 

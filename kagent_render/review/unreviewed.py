@@ -44,7 +44,7 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
             # The head's exclusions can be trusted, because adding one fails the gate (`topics.COVERAGE`).
             if path not in found and not head.view.is_excluded(path):
                 found[path] = Unreviewed(
-                    path, gap.reason, gap.message, gap.remedy, _diff_file(base, head, path)
+                    path, gap.reason, gap.message, gap.remedy, _diff_file(base, head, path), gap.path
                 )
     return [found[path] for path in sorted(found)]
 

@@ -521,6 +521,8 @@ class KustomizeSource(Source):
         entry = builder.entrypoints[0]
         if self.is_built:
             self.objects = list(filter(is_object, entry.documents))
+        else:
+            self.objects = list(map(self._place_release, self.objects))
         others = get_list(self.definition.value, "spec", "sources") if self.definition else []
         self.settings = self._describe_origin(
             repoURL=self._options.get("repoURL"),
@@ -547,6 +549,16 @@ class KustomizeSource(Source):
             return
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
+
+    def _place_release(self, document: Document) -> Document:
+        """Give a release of a failed build its likely namespace, so that its agents do not seem to move."""
+        if document.ref.kind != "HelmRelease" or document.ref.namespace:
+            return document
+        namespaces = [written.ref.namespace for written in self.checkout.documents(document.path)]
+        for directory in parent_paths(document.path):
+            path = self.checkout.find_kustomization(directory) or ""
+            namespaces.append(get_field(self.candidate.plan.rewritten, path, 0, "namespace"))
+        return with_metadata(document, {"namespace": next(filter(None, reversed(namespaces)), None)})
 
     def list_gaps(self, needs: Needs, /) -> list[Gap]:
         """See `Source`. A failed build grants the related objects as they are written, and its edits."""
