@@ -474,7 +474,7 @@ def format_verdict(review: Review) -> str:
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
     elif not review.subjects and not review.unreviewed:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
-    elif not review.head_errors and not review.is_alarming:
+    elif review.widens and not review.head_errors and not review.is_alarming:
         parts.insert(0, "No risk found")
     return " · ".join(parts)
 

@@ -601,7 +601,7 @@ def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
     """Read an input file for kustomize. An invalid or encrypted resource without agents reads as empty."""
     # The private file of a generated Secret is replaced with an empty one.
     data = b"" if plan.rewritten.get(path) == [] else checkout.read_input(path)
-    if path not in plan.resources or mentions_compiled_version(data) or is_kustomization(path):
+    if path not in plan.resources or mentions_compiled_version(data):
         return data
     # kustomize accepts any scalar as a kind or name, and a patch can turn such an object into an agent.
     for document in checkout.documents(path):
