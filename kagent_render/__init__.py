@@ -19,10 +19,12 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.status import AgentResult
     from kagent_render.project import Plan, Project
     from kagent_render.review.model import Review
+    from kagent_render.show import AccessReport, read_access
 
 
 __version__ = "0.1.0"
 __all__ = [
+    "AccessReport",
     "AgentCase",
     "AgentResult",
     "AgentTests",
@@ -39,10 +41,12 @@ __all__ = [
     "load_revision",
     "load_skill_directory",
     "load_skills",
+    "read_access",
     "write_file",
 ]
 
 _MODULES = {
+    "AccessReport": "show",
     "AgentCase": "pipeline.agent_tests",
     "AgentResult": "pipeline.status",
     "AgentTests": "pipeline.agent_tests",
@@ -59,6 +63,7 @@ _MODULES = {
     "load_revision": "pipeline.revision",
     "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",
+    "read_access": "show",
     "write_file": "pipeline.disk",
 }
 

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.revision import Revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
+    from kagent_render.show import AccessReport
 
 
 class Project:
@@ -163,6 +164,23 @@ class Project:
             root = dataclasses.replace(self._root, config=inferred.config, inferred=inferred.inferred)
             servers += Project(root, self._source).preview(options).servers
         return [server for server in servers if server.is_used]
+
+    def access(
+        self, *agents: str, options: Options | None = None, progress: Progress = no_progress
+    ) -> AccessReport:
+        """Report what the agents in the project's directory can do, as `kagent-render show` does.
+
+        Args:
+            agents: Each is `name`, `namespace/name` or `namespace/harness/name`. Defaults to all agents.
+            options: How to fetch and compile. Defaults to `Options()`.
+            progress: Called with a description of each step.
+
+        Raises:
+            RenderError: An agent is unknown, the configuration is invalid, or the repository cannot be read.
+        """
+        from kagent_render.show import report_access  # imported here to keep `check` fast
+
+        return report_access(self._run_options(options), agents, progress)
 
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress

@@ -13,7 +13,7 @@ import contextlib, sys
 from kagent_render.cli.main import program
 with contextlib.suppress(SystemExit):
     program(sys.argv[1:], prog_name="kagent-render", standalone_mode=False)
-names = {"urllib3"}
+names = {"networkx", "urllib3"}
 names |= {"boto3", "click", "dulwich", "google.protobuf", "jinja2", "pydantic", "rich", "yaml"}
 print("LOADED", *sorted(names & sys.modules.keys()), file=sys.stderr)
 """
@@ -24,8 +24,12 @@ print("LOADED", *sorted(names & sys.modules.keys()), file=sys.stderr)
     [
         (["--version"], ["click"]),
         (["check", "--offline", "--no-cache", "examples/incident"], ["click", "pydantic", "yaml"]),
+        (
+            ["render", "--locked", "--offline", "--no-cache", "examples/incident"],
+            ["click", "pydantic", "yaml"],
+        ),
     ],
-    ids=["version", "check"],
+    ids=["version", "check", "render"],
 )
 def test_command_imports_only_required_libraries(arguments: list[str], loaded: list[str]) -> None:
     command = [sys.executable, "-c", _LOADED, *arguments]

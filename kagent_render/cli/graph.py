@@ -21,7 +21,7 @@ from kagent_render.cli.options import (
     source_options,
 )
 from kagent_render.cli.report import describe_binding, print_diagnostics, print_document
-from kagent_render.cli.selection import Selection, list_unreviewed, print_projects, select_agents
+from kagent_render.cli.selection import print_projects, select_agents
 from kagent_render.common.console import Command
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.text import Style, printable
@@ -36,6 +36,7 @@ from kagent_render.graph.overview import MemberOverview, Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
+from kagent_render.show import Selection
 
 _WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}
 FORMATS = ("text", "json", *_WRITERS)
@@ -65,7 +66,8 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
       the path of a manifest
       an artifact or image, with or without its digest, tag or commit
     """
-    projects = select_agents(options, arguments)
+    access = select_agents(options, arguments)
+    projects = access.projects
     reports = [project.report for project in projects]
     groups = [project.list_overviews(is_alone=len(projects) == 1) for project in projects]
     impacts = _query_impact(projects, groups, query) if query is not None else []
@@ -73,19 +75,17 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
         print_diagnostics(report, options)
     if options.format == "json":
         document = _describe_impact(impacts) if impacts else _describe_agents(groups)
-        print_document(
-            {**document, "unreviewed": [file.to_json() for file in list_unreviewed(projects)]}, reports
-        )
+        print_document({**document, "unreviewed": access.unreviewed}, reports)
     elif options.format != "text":
         click.echo(_WRITERS[options.format](_build_diagram(groups, impacts, brief)), nl=False)
-        for file in list_unreviewed(projects):
-            click.echo(printable(f"not read: {file.path}: {file.message}"), err=True)
+        for file in access.unreviewed:
+            click.echo(printable(f"not read: {file['path']}: {file['reason']}"), err=True)
     elif query is None:
         print_projects(
-            projects, options, lambda at, style: _format_agents(projects[at], groups[at], style, brief)
+            access, options, lambda at, style: _format_agents(projects[at], groups[at], style, brief)
         )
     else:
-        print_projects(projects, options, lambda at, style: _format_impact(projects[at], impacts[at], style))
+        print_projects(access, options, lambda at, style: _format_impact(projects[at], impacts[at], style))
         count = sum(map(len, impacts))
         click.echo(f"{printable(query)} affects {plural(count, 'agent') if count else 'nothing'}", err=True)
     sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))

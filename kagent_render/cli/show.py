@@ -11,9 +11,6 @@ from typing import Any, Final
 import click
 
 from kagent_render.access.report import (
-    describe_abilities,
-    describe_installation,
-    describe_paths,
     format_claim_templates,
     format_names,
 )
@@ -33,28 +30,18 @@ from kagent_render.cli.options import (
     source_options,
 )
 from kagent_render.cli.report import print_diagnostics, print_document
-from kagent_render.cli.selection import (
-    Selection,
-    list_reports,
-    list_unreviewed,
-    print_projects,
-    select_agents,
-)
+from kagent_render.cli.selection import print_projects, select_agents
 from kagent_render.common.console import Command, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
-from kagent_render.compiler.output.layout import Owner
-from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.graph.diagram import ACCESS_SHAPES, LEGEND, Diagram, draw_svg, format_mermaid
-from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review import topics
-from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.facts import REDACTED
 from kagent_render.review.model import JSON_VERSION
+from kagent_render.show import Selection
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
@@ -92,20 +79,21 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
     Name an agent to see its settings and the path to each ability. `-v` adds that for all agents, with whole
     prompts and all settings. Markdown and HTML have the abilities and a diagram.
     """
-    projects = select_agents(options, arguments)
-    reports = list_reports(projects)
+    access = select_agents(options, arguments)
+    projects = access.projects
     is_narrow = projects[0].has_named_agents or sum(len(project.agents) for project in projects) <= 1
     has_paths = options.verbose or options.format != "text" or is_narrow
-    groups = list(_describe_projects(projects, has_paths, options.format))
+    has_steps = has_paths and options.format != "json"  # JSON has them in the `via` of each ability.
+    groups = [project.describe_agents(is_brief=not has_paths, has_steps=has_steps) for project in projects]
     agents = [agent for group in groups for agent in group]
     document = {
         "version": JSON_VERSION,
         "agents": agents,
-        "installations": list(_describe_installations(projects)),
-        "unreviewed": [file.to_json() for file in list_unreviewed(projects)],
+        "installations": access.installations,
+        "unreviewed": access.unreviewed,
     }
     if options.format == "json":
-        print_document(document, reports)
+        print_document(document, access.reports)
     elif options.format == "markdown":
         click.echo(
             _truncate("\n".join(format_markdown(document, _draw(projects, options))), options.max_size)
@@ -117,9 +105,7 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
         if agents:
             click.echo("\n".join(_format_summary(document, Style(color), is_whole=has_paths)), color=color)
         if has_paths:
-            print_projects(
-                projects, options, lambda at, style: _format_all(groups[at], style, options.verbose)
-            )
+            print_projects(access, options, lambda at, style: _format_all(groups[at], style, options.verbose))
         elif options.reads_cluster:
             click.echo("For causes, run `kagent-render show --cluster AGENT`.")
         else:
@@ -133,17 +119,9 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
             names = {f"{agent['namespace']}/{agent['name']}" for agent in agents if agent["abilities"]}
             for line in suggest_fixes(options, projects[0].view.top.directory, names):
                 click.echo(line)
-    for report in reports if options.format != "json" else ():
+    for report in access.reports if options.format != "json" else ():
         print_diagnostics(report, options)
-    sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
-
-
-def _describe_installations(projects: Sequence[Selection]) -> Iterator[_Json]:
-    selected = {profile for project in projects for profile in project.profiles}
-    for access in dict.fromkeys(access for project in projects for access in project.access):
-        # kagent's own Services belong to no agent.
-        profiles = [profile for profile in access.profiles if profile in selected or not profile.document]
-        yield describe_installation(access.environment, access.installation.login_mode, profiles)
+    sys.exit(exit_code_for(access.diagnostics))
 
 
 def _format_summary(document: _Json, style: Style, *, is_whole: bool) -> Iterator[str]:
@@ -186,63 +164,6 @@ def _truncate(markdown: str, max_bytes: int) -> str:
     kept = data[: max_bytes - len(note)].rpartition(b"\n")[0].decode()
     # Half a diagram cannot be drawn, and its open fence would swallow the note.
     return (kept if "\n```\n" in kept else kept.partition("\n```mermaid")[0]) + note
-
-
-def _describe_projects(projects: Sequence[Selection], has_paths: bool, output: str) -> Iterator[list[_Json]]:
-    """Yield the JSON of each project's selected agents."""
-    for project in projects:
-        agents: list[_Json] = []
-        for owner, details in _describe(project) if has_paths else ((owner, {}) for owner in project.agents):
-            identity = {"id": project.agents[owner], "namespace": owner.namespace, "project": project.name}
-            # Environments in which the agent can do the same share one entry.
-            entries: dict[str, _Json] = {}
-            for profile in project.find_profiles(owner):
-                ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
-                access: _Json = {
-                    "deadEnds": sorted(ends),
-                    "abilities": describe_abilities(profile, has_paths=has_paths),
-                }
-                if has_paths and output != "json":  # JSON has them in the `via` of each ability.
-                    access["paths"] = describe_paths(profile)
-                key = repr(describe_abilities(profile, has_paths=False))
-                entry = entries.setdefault(key, {**identity, "environment": "", **access, **details})
-                entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
-            agents += entries.values()
-        yield agents
-
-
-def _describe(project: Selection) -> Iterator[tuple[Owner, _Json]]:
-    """Yield the settings of each selected agent. They are incomplete if it does not compile."""
-    preparation = project.preparation
-    documents = {
-        (found.ref.kind, found.ref.namespace, found.ref.name): found for found in preparation.documents
-    }
-    for outcome in preparation.outcomes:
-        pair = outcome.pair
-        if pair not in project.agents:
-            continue
-        if isinstance(outcome, V0Agent):
-            details = describe_v0_agent(outcome) if outcome.members[0].document else {}
-            labels = _read_labels(outcome.document)
-        else:
-            compiled = outcome.compiled or outcome.attempted
-            details = describe_pair(compiled, preparation.policy) if compiled else {}
-            name = (pair.namespace, pair.template)
-            labels = _read_labels(documents.get(("Agent", *name)) or documents.get(("AgentTemplate", *name)))
-        summary = {"kind": "Agent", "name": pair.template, "harness": pair.harness, "labels": labels}
-        yield pair, {**summary, "valid": outcome.compiled is not None, **details}
-    for platform in preparation.platform_agents.outcomes:
-        ref = platform.ref
-        if ref in project.agents:
-            details = describe_platform_agent(platform.compiled) if platform.compiled else {}
-            labels = _read_labels(documents.get(("PlatformAgent", ref.namespace, ref.name)))
-            summary = {"kind": "PlatformAgent", "name": ref.name, "labels": labels}
-            yield ref, {**summary, "valid": platform.compiled is not None, **details}
-
-
-def _read_labels(document: Document | None) -> dict[str, str]:
-    labels = as_mapping(get_field(document and document.value, "metadata", "labels"))
-    return {name: str(value) for name, value in labels.items()}
 
 
 def _format_all(agents: Iterable[_Json], style: Style, verbose: bool) -> Iterator[str]:
