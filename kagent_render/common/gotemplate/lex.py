@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from enum import Enum
 from typing import Final, NamedTuple, NoReturn
@@ -10,11 +11,30 @@ from kagent_render.common.gotemplate.errors import TemplateSyntaxError, line_and
 from kagent_render.common.gotemplate.runes import is_alphanumeric, is_printable
 
 _SPACES: Final = " \t\r\n"
-_TERMINATORS: Final = frozenset(" \t\r\n.,|:)(")
-_OPEN: Final = "{{"
-_CLOSE: Final = "}}"
-_DECIMAL: Final = "0123456789_"
-_BASE_DIGITS: Final = {"x": "0123456789abcdefABCDEF_", "o": "01234567_", "b": "01_"}
+# A `-` that a space separates from the action trims the whitespace outside the braces.
+_OPEN: Final = re.compile(r"\{\{(?P<trim>-[ \t\r\n])?")
+_CLOSE: Final = re.compile(r"\}\}|[ \t\r\n]-\}\}[ \t\r\n]*")
+_SPACE: Final = re.compile(r"[ \t\r\n]+(?!-\}\})")
+_AFTER_NAME: Final = re.compile(r"[ \t\r\n.,|:()]|\}\}|\Z")
+_NUMBER_START: Final = re.compile(r"[-+0-9]|\.[0-9]")
+# Like Go's lexer, this accepts too much. `parse_number` rejects the rest.
+_NUMBER: Final = re.compile(
+    r"""
+    [-+]?
+    (?: 0x [0-9a-f_]* (?: \. [0-9a-f_]* )? (?: p [-+]? [0-9_]* )?
+      | 0o [0-7_]*    (?: \. [0-7_]* )?
+      | 0b [01_]*     (?: \. [01_]* )?
+      |    [0-9_]*    (?: \. [0-9_]* )?    (?: e [-+]? [0-9_]* )?
+    ) (?-i: i )?
+    """,
+    re.VERBOSE | re.IGNORECASE | re.ASCII,
+)
+_QUOTED: Final = {
+    '"': (re.compile(r'"(?:\\.|[^"\\\n])*+"'), "a string is not closed on its line"),
+    "'": (re.compile(r"'(?:\\.|[^'\\\n])*+'"), "a character constant is not closed on its line"),
+    "`": (re.compile(r"`[^`]*`"), "a raw string is not closed"),
+}
+"""The pattern of a literal and the error if it does not match, by its opening quote."""
 
 
 class TokenKind(Enum):
@@ -53,6 +73,7 @@ class TokenKind(Enum):
 
 
 _WORDS: Final = {
+    ".": TokenKind.DOT,
     "true": TokenKind.BOOL,
     "false": TokenKind.BOOL,
     "nil": TokenKind.NIL,
@@ -96,19 +117,16 @@ def tokenize(text: str) -> Iterator[Token]:
         TemplateSyntaxError: Go's lexer would reject the text.
     """
     pos = 0
-    while (opening := text.find(_OPEN, pos)) >= 0:
-        inside = opening + len(_OPEN)
-        trims = text[inside : inside + 1] == "-" and text[inside + 1 : inside + 2] in tuple(_SPACES)
-        shown = text[pos:opening].rstrip(_SPACES) if trims else text[pos:opening]
-        if shown:
+    while opening := _OPEN.search(text, pos):
+        before = text[pos : opening.start()]
+        if shown := before.rstrip(_SPACES) if opening["trim"] else before:
             yield Token(TokenKind.TEXT, shown, pos)
-        inside += 2 if trims else 0
-        if text.startswith("/*", inside):
-            pos = _ActionLexer(text, inside).comment_end()
-            continue
-        yield Token(TokenKind.OPEN, _OPEN, opening)
-        action = _ActionLexer(text, inside)
-        yield from action.tokens()
+        action = _ActionLexer(text, opening.end())
+        if text.startswith("/*", opening.end()):
+            action.skip_comment()
+        else:
+            yield Token(TokenKind.OPEN, "{{", opening.start())
+            yield from action.tokens()
         pos = action.pos
     if pos < len(text):
         yield Token(TokenKind.TEXT, text[pos:], pos)
@@ -125,63 +143,44 @@ class _ActionLexer:
 
     def tokens(self) -> Iterator[Token]:
         """Yield tokens up to and including `}}`. After `-}}`, also skip any following whitespace."""
-        while not self._at_close():
-            if self.pos >= len(self.text):
-                raise self._error("a `{{` is not closed with `}}`")
-            yield self._next()
+        while not _CLOSE.match(self.text, self.pos):
+            start = self.pos
+            kind = self._scan()
+            yield Token(kind, self.text[start : self.pos], start)
         if self.parens:
             raise self._error("a `(` is not closed")
-        start = self.pos
-        self._skip_close()
-        yield Token(TokenKind.CLOSE, _CLOSE, start)
+        yield Token(TokenKind.CLOSE, "}}", self.pos)
+        self._accept(_CLOSE)
 
-    def comment_end(self) -> int:
-        """Skip a comment and return the offset of the text after it."""
+    def skip_comment(self) -> None:
+        """Move to the text after a comment."""
         end = self.text.find("*/", self.pos + 2)
         if end < 0:
             raise self._error("a comment is not closed")
         self.pos = end + 2
-        if not self._at_close():
+        if not self._accept(_CLOSE):
             raise self._error("expected `}}` directly after `*/`")
-        self._skip_close()
-        return self.pos
-
-    def _at_close(self) -> bool:
-        return self.text.startswith(_CLOSE, self.pos) or self._trims()
-
-    def _trims(self) -> bool:
-        return self._peek() in _SPACES and self.text.startswith("-" + _CLOSE, self.pos + 1)
-
-    def _skip_close(self) -> None:
-        trims = self._trims()
-        self.pos += len(_CLOSE) + (2 if trims else 0)
-        if trims:
-            self._accept_run(_SPACES)
-
-    def _next(self) -> Token:
-        start = self.pos
-        kind = self._scan()
-        return Token(kind, self.text[start : self.pos], start)
 
     def _scan(self) -> TokenKind:
         character = self._peek()
-        if character in _SPACES:
-            return self._space()
-        if character in '"`':
-            return self._string(character)
-        if character in "+-0123456789" or (character == "." and self._peek(1) in "0123456789"):
+        if not character:
+            raise self._error("a `{{` is not closed with `}}`")
+        if self._accept(_SPACE):
+            return TokenKind.SPACE
+        if character in _QUOTED:
+            pattern, problem = _QUOTED[character]
+            if not self._accept(pattern):
+                self.pos += 1
+                raise self._error(problem)
+            return TokenKind.NUMBER if character == "'" else TokenKind.STRING
+        if _NUMBER_START.match(self.text, self.pos):
             return self._number()
-        if character == "$" or character == ".":
-            return self._name(TokenKind.VARIABLE if character == "$" else TokenKind.FIELD)
-        if is_alphanumeric(character):
-            return self._word()
-        return self._constant_or_symbol(character)
+        if character in "$." or is_alphanumeric(character):
+            return self._name()
+        return self._symbol(character)
 
-    def _constant_or_symbol(self, character: str) -> TokenKind:
+    def _symbol(self, character: str) -> TokenKind:
         self.pos += 1
-        if character == "'":
-            self._skip_quoted("'", "a character constant")
-            return TokenKind.NUMBER
         if character == ":":
             if self._peek() != "=":
                 raise self._error("expected `=` after `:`")
@@ -196,94 +195,37 @@ class _ActionLexer:
             return TokenKind.CHARACTER
         raise self._error(f"unexpected character U+{ord(character):04X} in an action")
 
-    def _space(self) -> TokenKind:
+    def _name(self) -> TokenKind:
         start = self.pos
-        self._accept_run(_SPACES)
-        # Leave the last space for the ` -}}` trim marker. `_at_close` handles a single space.
-        if self.pos - start > 1 and self.text.startswith("-" + _CLOSE, self.pos):
-            self.pos -= 1
-        return TokenKind.SPACE
-
-    def _string(self, quote: str) -> TokenKind:
         self.pos += 1
-        if quote == '"':
-            self._skip_quoted('"', "a string")
-            return TokenKind.STRING
-        end = self.text.find("`", self.pos)
-        if end < 0:
-            raise self._error("a raw string is not closed")
-        self.pos = end + 1
-        return TokenKind.STRING
-
-    def _skip_quoted(self, quote: str, what: str) -> None:
-        text, pos = self.text, self.pos
-        while pos < len(text) and text[pos] != "\n":
-            if text[pos] == quote:
-                self.pos = pos + 1
-                return
-            pos += 2 if text[pos] == "\\" and text[pos + 1 : pos + 2] != "\n" else 1
-        raise self._error(f"{what} is not closed on its line")
-
-    def _word(self) -> TokenKind:
-        start = self.pos
-        self._skip_name()
-        return _WORDS.get(self.text[start : self.pos], TokenKind.IDENTIFIER)
-
-    def _name(self, kind: TokenKind) -> TokenKind:
-        self.pos += 1
-        if self._at_terminator():
-            return TokenKind.VARIABLE if kind is TokenKind.VARIABLE else TokenKind.DOT
-        self._skip_name()
-        return kind
-
-    def _skip_name(self) -> None:
-        while (character := self._peek()) and is_alphanumeric(character):
+        while is_alphanumeric(self._peek()):
             self.pos += 1
-        if not self._at_terminator():
+        if not _AFTER_NAME.match(self.text, self.pos):
             raise self._error(f"{quote_snippet(self._peek())} cannot follow a name")
-
-    def _at_terminator(self) -> bool:
-        character = self._peek()
-        return not character or character in _TERMINATORS or self.text.startswith(_CLOSE, self.pos)
+        name = self.text[start : self.pos]
+        if name in _WORDS:
+            return _WORDS[name]
+        return {"$": TokenKind.VARIABLE, ".": TokenKind.FIELD}.get(name[0], TokenKind.IDENTIFIER)
 
     def _number(self) -> TokenKind:
         start = self.pos
-        is_number = self._scan_number()
-        if is_number and self._peek() in tuple("+-"):
-            is_number = self._scan_number() and self.text[self.pos - 1] == "i"
-        if not is_number:
+        self._accept(_NUMBER)
+        is_valid = True
+        if self._peek() in ("+", "-"):  # Only a complex number, such as `1+2i`, may continue.
+            is_valid = self._accept(_NUMBER).endswith("i")
+        if not is_valid or is_alphanumeric(self._peek()):
             raise self._error(f"invalid number {quote_snippet(self.text[start : self.pos + 1])}")
         return TokenKind.NUMBER
 
-    def _scan_number(self) -> bool:
-        self._accept("+-")
-        base = self._peek(1).lower() if self._peek() == "0" else ""
-        digits = _BASE_DIGITS.get(base, _DECIMAL)
-        self.pos += 2 if digits is not _DECIMAL else 0
-        self._accept_run(digits)
-        if self._accept("."):
-            self._accept_run(digits)
-        exponent = {_DECIMAL: "eE", _BASE_DIGITS["x"]: "pP"}.get(digits, "")
-        if self._accept(exponent):
-            self._accept("+-")
-            self._accept_run(_DECIMAL)
-        self._accept("i")
-        return not (self._peek() and is_alphanumeric(self._peek()))
+    def _peek(self) -> str:
+        return self.text[self.pos : self.pos + 1]
 
-    def _peek(self, ahead: int = 0) -> str:
-        return self.text[self.pos + ahead : self.pos + ahead + 1]
-
-    def _accept(self, characters: str) -> bool:
-        character = self._peek()
-        accepted = bool(character) and character in characters
-        self.pos += accepted
-        return accepted
-
-    def _accept_run(self, characters: str) -> None:
-        text, pos, end = self.text, self.pos, len(self.text)
-        while pos < end and text[pos] in characters:
-            pos += 1
-        self.pos = pos
+    def _accept(self, pattern: re.Pattern[str]) -> str:
+        """Consume and return the text that a pattern matches here, if any."""
+        match = pattern.match(self.text, self.pos)
+        text = match[0] if match else ""
+        self.pos += len(text)
+        return text
 
     def _error(self, message: str) -> TemplateSyntaxError:
         return TemplateSyntaxError(message, *line_and_column(self.text, min(self.pos, len(self.text))))

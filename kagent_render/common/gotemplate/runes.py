@@ -21,20 +21,6 @@ SPACES: Final = (
 _BYTE_ESCAPES: Final = range(0xDC80, 0xDD00)
 
 
-def is_letter(rune: int) -> bool:
-    """Return the result of Go's `unicode.IsLetter`."""
-    if rune < 0x80:
-        return 0x41 <= rune <= 0x5A or 0x61 <= rune <= 0x7A
-    return _within(rune, _parse_ranges(LETTERS))
-
-
-def is_digit(rune: int) -> bool:
-    """Return the result of Go's `unicode.IsDigit`."""
-    if rune < 0x80:
-        return 0x30 <= rune <= 0x39
-    return _within(rune, _parse_ranges(DIGITS))
-
-
 def is_printable(rune: int) -> bool:
     """Return the result of Go's `strconv.IsPrint`."""
     if rune < 0x80:
@@ -46,7 +32,7 @@ def is_alphanumeric(character: str) -> bool:
     """Return whether a character is allowed in a template identifier."""
     if character.isascii():
         return character.isalnum() or character == "_"
-    return is_letter(ord(character)) or is_digit(ord(character))
+    return _within(ord(character), _parse_ranges(LETTERS)) or _within(ord(character), _parse_ranges(DIGITS))
 
 
 def is_valid(rune: int) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Final
@@ -27,9 +28,6 @@ _OCTAL: Final = frozenset("01234567")
 
 Number = int | float | complex
 
-_BASES: Final = {"b": 2, "o": 8, "x": 16}
-_DIGITS: Final = "0123456789abcdef"
-_MAX_INTEGER_DIGITS: Final = 64
 
 _MANTISSA_BITS: Final = 52
 _MIN_EXPONENT: Final = -1074
@@ -190,58 +188,27 @@ def _parse_complex(text: str) -> complex:
 
 def _parse_integer(text: str) -> int | None:
     """Parse an integer literal. Return None if it is malformed or exceeds 64 bits."""
-    sign, digits = _split_sign(text)
-    if not _has_valid_underscores(digits):
+    try:
+        # Python's literals are the same as Go's, except that Go also reads `017` as octal.
+        value = int(text, 8 if re.match(r"[-+]?0[0-9_]", text) else 0)
+    except ValueError:
         return None
-    base = 10
-    if len(digits) > 2 and digits[0] == "0" and digits[1].lower() in _BASES:
-        base, digits = _BASES[digits[1].lower()], digits[2:]
-    elif digits[:1] == "0":
-        base = 8
-    digits = digits.replace("_", "").lower()
-    if not digits or any(d not in _DIGITS[:base] for d in digits):
-        return None
-    digits = digits.lstrip("0") or "0"
-    if len(digits) > _MAX_INTEGER_DIGITS:
-        return None
-    value = int(digits, base)
-    if sign:
-        value = -value if sign == "-" else value
-        return value if -(1 << 63) <= value < 1 << 63 else None
-    return value if value < 1 << 64 else None
+    limit = 1 << 63 if text[0] in "+-" else 1 << 64
+    return value if -limit <= value < limit else None
 
 
 def _parse_float(text: str) -> float | None:
     """Parse a float literal. Return None if it is malformed or out of range."""
-    sign, digits = _split_sign(text)
-    if not _has_valid_underscores(digits):
-        return None
-    digits = sign + digits.replace("_", "").lower()
-    is_hex = "x" in digits
-    if is_hex and "p" not in digits:
+    text = text.lower()
+    is_hex = "x" in text
+    if is_hex and "p" not in text:
         return None
     try:
-        value = float.fromhex(digits) if is_hex else float(digits)
+        # Unlike `float`, `fromhex` does not accept a `_` between digits.
+        value = float.fromhex(re.sub(r"(?<=[0-9a-fx])_(?=[0-9a-f])", "", text)) if is_hex else float(text)
     except (ValueError, OverflowError):
         return None
     return value if math.isfinite(value) else None
-
-
-def _split_sign(text: str) -> tuple[str, str]:
-    return (text[0], text[1:]) if text[:1] in ("+", "-") else ("", text)
-
-
-def _has_valid_underscores(digits: str) -> bool:
-    """Return whether a number literal uses `_` only where Go allows it, as in `1_000` or `0x_FF`."""
-    if "_" not in digits:
-        return True
-    prefixed = digits[:1] == "0" and digits[1:2].lower() in _BASES
-    allowed = "0123456789abcdefABCDEF" if digits[1:2].lower() == "x" and prefixed else "0123456789"
-    rest = "0" + digits[2:] if prefixed else digits
-    return not any(
-        c == "_" and not (i and rest[i - 1] in allowed and rest[i + 1 : i + 2] in tuple(allowed))
-        for i, c in enumerate(rest)
-    )
 
 
 def format_float(value: float, verb: str, precision: int | None) -> str:
