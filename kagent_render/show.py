@@ -29,12 +29,11 @@ from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.graph.overview import Overview, list_overviews
 from kagent_render.manifests.objects import get_field
-from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.check import prepare_root
-from kagent_render.pipeline.inventory import RepositoryView
+from kagent_render.pipeline.inventory import RepositoryView, open_view
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.results import ProjectReport
-from kagent_render.pipeline.roots import Root, open_existing_roots, open_repository_files, open_roots
+from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
 from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.model import Unreviewed
 from kagent_render.sources.references import is_agent
@@ -85,9 +84,8 @@ class Selection:
             has_steps: Add `paths`, which arranges the `via` of all abilities for display.
         """
         agents: list[dict[str, Any]] = []
-        for owner, details in (
-            ((owner, {}) for owner in self.agents) if is_brief else _describe_settings(self)
-        ):
+        settings = {} if is_brief else dict(_describe_settings(self))
+        for owner in self.agents:
             identity = {"id": self.agents[owner], "namespace": owner.namespace, "project": self.name}
             # Environments in which the agent can do the same share one entry.
             entries: dict[str, dict[str, Any]] = {}
@@ -100,7 +98,9 @@ class Selection:
                 if has_steps:
                     access["paths"] = describe_paths(profile)
                 key = repr(describe_abilities(profile, has_paths=False))
-                entry = entries.setdefault(key, {**identity, "environment": "", **access, **details})
+                entry = entries.setdefault(
+                    key, {**identity, "environment": "", **access, **settings.get(owner, {})}
+                )
                 entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
             agents += entries.values()
         return agents
@@ -147,6 +147,9 @@ class AccessReport:
 
     def __init__(self, projects: Sequence[Selection]) -> None:
         self.projects = projects
+        self._profiles: list[Profile] = []
+        for project in projects:
+            self._profiles += project.profiles
 
     @cached_property
     def agents(self) -> list[dict[str, Any]]:
@@ -156,7 +159,7 @@ class AccessReport:
     @cached_property
     def installations(self) -> list[dict[str, Any]]:
         """The login mode, shells and entrances of each environment."""
-        selected = {profile for project in self.projects for profile in project.profiles}
+        selected = set(self._profiles)
         installations = []
         for access in dict.fromkeys(access for project in self.projects for access in project.access):
             # kagent's own Services belong to no agent.
@@ -179,7 +182,7 @@ class AccessReport:
     def reports(self) -> list[ProjectReport]:
         """The errors of each project, and then those in the annotations of its agents' servers."""
         reports = [project.report for project in self.projects]
-        if errors := list_claim_errors(profile for project in self.projects for profile in project.profiles):
+        if errors := list_claim_errors(self._profiles):
             reports.append(ProjectReport(self.projects[0].view.top, errors))
         return reports
 
@@ -248,10 +251,7 @@ def _open(options: RunOptions, progress: Progress) -> list[Selection]:
     # Outside Git, the project is all that there is.
     is_inside = len(compiled) == 1 and options.path.resolve().is_relative_to(compiled[0][0].directory)
     scope = replace(options, path=compiled[0][0].directory) if is_inside else options
-    with open_render_cache(enabled=options.uses_render_cache) as builds:
-        known = {root.directory: preparation for root, preparation in compiled}
-        view = RepositoryView(scope, open_repository_files(options), builds, progress, known)
-        view.inventory.complete()
+    view = open_view(scope, progress, {root.directory: preparation for root, preparation in compiled})
     roots = view.infer_roots()
     if not compiled and not roots:
         # An empty project lets the caller say what could not be read. Otherwise report the missing project.

@@ -34,7 +34,6 @@ from kagent_render.cli.selection import print_projects, select_agents
 from kagent_render.common.console import Command, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
 from kagent_render.graph.diagram import ACCESS_SHAPES, LEGEND, Diagram, draw_svg, format_mermaid
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
@@ -276,8 +275,8 @@ def _runtime_rows(agent: _Json, verbose: bool) -> Iterator[_Row]:
         yield "Lacks", filter(None, [", ".join(name for name, feature in features if not feature["value"])])
 
 
-def _format_feature(name: str, value: CapabilityValue) -> str:
-    return name if value is True else f"{name} ({format_capability(Capability(value))})"
+def _format_feature(name: str, value: bool | int | str | list[str]) -> str:
+    return name if value is True else f"{name} ({', '.join(value) if isinstance(value, list) else value})"
 
 
 def _format_platform_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:

@@ -254,10 +254,12 @@ def select_cluster(options: _Options, cluster: Cluster) -> _Options:
     return replace(options, cluster=cluster, revision=EMPTY_TREE, staged=False, stdin=b"")
 
 
-def open_view(options: RunOptions, progress: Progress) -> RepositoryView:
+def open_view(
+    options: RunOptions, progress: Progress, compiled: Mapping[Path, Preparation] | None = None
+) -> RepositoryView:
     """Return the repository or cluster that the options select, with a complete inventory."""
     with open_render_cache(enabled=options.uses_render_cache) as builds:
-        view = RepositoryView(options, open_repository_files(options), builds, progress, {})
+        view = RepositoryView(options, open_repository_files(options), builds, progress, compiled or {})
         view.inventory.complete()
     return view
 

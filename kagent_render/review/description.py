@@ -154,7 +154,7 @@ def _describe_runtime(compiled: CompiledPair) -> dict[str, Any]:
     for name in CAPABILITY_TYPES:
         capability = record.capability(name)
         capabilities[name] = {
-            "value": capability.value,
+            "value": list(capability.value) if isinstance(capability.value, tuple) else capability.value,
             "othersUnproven": capability.others_unproven,
             "evidence": capability.evidence or None,
         }
