@@ -22,6 +22,7 @@ from kagent_apply.revisions.skills import pack_skills
 from kagent_apply.revisions.verified import prepare_revision
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN
+from kagent_render.manifests.hub import KAGENT_V1
 from kagent_runtime.config import CONFIG_VARIABLE
 
 PROVIDERS: Final = {"python": "OpenAI", "claude": "Anthropic", "codex": "OpenAI"}
@@ -35,7 +36,6 @@ SKILL: Final = "runbook"
 SKILL_TEXT: Final = "Drain the node before you restart it."
 
 _PROPOSAL: Final = "kagent.dev/v1alpha2"
-_V1: Final = "api.kagent.dev/v1alpha3"
 _DIGEST: Final = "sha256:" + "0" * 64
 
 
@@ -128,13 +128,13 @@ def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str])
             "Harness",
             "runtime-v1",
             {"kagent" if adapter == "python" else adapter: {}, "workload": workload, "substrate": substrate},
-            _V1,
+            KAGENT_V1,
         ),
         _object(
             "Harness",
             "compacting",
             {"kagent": {"compaction": compaction}, "workload": workload, "substrate": substrate},
-            _V1,
+            KAGENT_V1,
         ),
         *(_object("ModelConfig", name, provider | {"model": name}) for name in ("root-model", CHILD_MODEL)),
         _object("RemoteMCPServer", "http", {"description": "", "url": urls["http"], "headersFrom": [header]}),
@@ -187,7 +187,9 @@ def _template(
 
 def _v1_agent(name: str, harness: str = "runtime-v1", **fields: object) -> dict[str, Any]:
     template = {"modelConfig": {"name": "root-model"}, "systemPrompt": ROOT_PROMPT, **fields}
-    return _object("Agent", name, {"harnessRef": {"name": harness}, "template": {"inline": template}}, _V1)
+    return _object(
+        "Agent", name, {"harnessRef": {"name": harness}, "template": {"inline": template}}, KAGENT_V1
+    )
 
 
 def _mcp(server: str, tool: str, **fields: object) -> object:

@@ -16,7 +16,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import LOCK_ONLY_TARGETS
+from kagent_render.manifests.config import DEFAULT_OUTPUT, LOCK_ONLY_TARGETS
 from kagent_render.manifests.paths import (
     AGENT_PLUGINS,
     BRANCH_CONFIG,
@@ -42,7 +42,6 @@ Without a limit, a small commit could stall the search by referring to the same 
 MAX_PAIRS: Final = 50_000
 """Maximum number of agents in a commit."""
 
-_DEFAULT_OUTPUT: Final = "rendered"
 _MAX_NAME_LENGTH: Final = 1024
 _KUSTOMIZATION_KINDS: Final = ("Kustomization", None)
 
@@ -360,7 +359,7 @@ def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
     output = spec.get("output") if isinstance(spec, dict) else None
     locks_only = isinstance(spec, dict) and spec.get("target") in LOCK_ONLY_TARGETS
     if output is None:
-        return _DEFAULT_OUTPUT, locks_only
+        return DEFAULT_OUTPUT, locks_only
     if not isinstance(output, str) or not is_valid_output(output):
         raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project")
     return output.removeprefix("./").rstrip("/"), locks_only

@@ -16,6 +16,7 @@ from kagent_render.access.rbac import ANY, Permissions
 from kagent_render.access.servers import Server
 from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.routes import NamespacedName
 
@@ -35,9 +36,7 @@ _BASES: Final = ("direct", "indirect", "assumed")
 
 def format_names(names: Collection[str]) -> str:
     """Join the first few names, and count the rest."""
-    if len(names) <= _MAX_NAMES:
-        return ", ".join(names)
-    return f"{', '.join(list(names)[: _MAX_NAMES - 1])} and {len(names) - _MAX_NAMES + 1} more"
+    return format_list(names, _MAX_NAMES - 1)
 
 
 def format_scope(namespaces: Collection[str]) -> str:

@@ -93,7 +93,7 @@ def _configure_agent(
         if child.isolation is Isolation.SHARED:
             shared.append(_configure_agent(child, resolved, provenance))
         else:
-            tools.append(DedicatedTool(child.path, child.name, child.description, provenance))
+            tools.append(DedicatedTool(child.path, child.name, provenance))
     return AgentConfiguration(
         path=node.path,
         name=node.name,

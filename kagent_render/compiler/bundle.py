@@ -82,7 +82,6 @@ class DedicatedTool:
 
     path: str
     name: str
-    description: str
     provenance: Provenance
 
 

@@ -30,7 +30,7 @@ from kagent_render.compiler.assemble import assemble_bundle
 from kagent_render.compiler.capabilities import CapabilityRecord, choose_record
 from kagent_render.compiler.credentials import policy_headers
 from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedInventory, digest_specs
+from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedIndex, digest_specs
 from kagent_render.compiler.mistakes import find_mistakes
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.preview import replace_stock_runtimes, use_localhost
@@ -83,7 +83,7 @@ if TYPE_CHECKING:
 
 Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
 Resolve = Callable[[Sequence[str]], ResolvedImages]
-Diagnose = Callable[[CompiledPair, DigestedInventory], list[Diagnostic]]
+Diagnose = Callable[[CompiledPair, DigestedIndex], list[Diagnostic]]
 
 
 @value_class
@@ -113,7 +113,7 @@ class Preparation:
     """
 
     documents: tuple[Document, ...]
-    digested: DigestedInventory
+    digested: DigestedIndex
     policy: Policy
     pairs: tuple[PairOutcome, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -298,7 +298,7 @@ def _artifact_sources(templates: Iterable[AgentTemplate]) -> Iterator[ArtifactSo
 
 def _resolve_templates(
     templates: Mapping[tuple[str, str], AgentTemplate],
-    digested: DigestedInventory,
+    digested: DigestedIndex,
     packages: Packages,
 ) -> defaultdict[str, dict[str, Resolution]]:
     """Look up the model, prompt, tools and skills of each AgentTemplate, by namespace, then name."""
@@ -364,7 +364,7 @@ def _dependencies(
 class CompileContext:
     """The inputs that all agents of a project share."""
 
-    digested: DigestedInventory
+    digested: DigestedIndex
     policy: Policy
     records: Sequence[CapabilityRecord]
     protect: bool

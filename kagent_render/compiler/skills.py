@@ -17,7 +17,7 @@ from kagent_render.manifests.packages.package import LockedContent, Package, Pin
 from kagent_render.manifests.source_identity import SourceIdentity, format_source, source_identity
 
 if TYPE_CHECKING:
-    from kagent_render.manifests.packages.skill import ContentFinding
+    from kagent_render.manifests.packages.skill import ContentProblem
 
 Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 
@@ -151,7 +151,7 @@ class _ArtifactPinner:
     def _report_findings(
         self,
         source: ArtifactSource,
-        findings: Iterable[ContentFinding],
+        findings: Iterable[ContentProblem],
         field: FieldPath,
         selection: FieldPath,
     ) -> None:
@@ -160,7 +160,7 @@ class _ArtifactPinner:
         Problems with the same reason code and manifest field are merged into one diagnostic, which gets the
         highest of their severities.
         """
-        groups: dict[tuple[Reason, FieldPath], list[ContentFinding]] = {}
+        groups: dict[tuple[Reason, FieldPath], list[ContentProblem]] = {}
         for finding in findings:
             path = field if finding.skill_index is None else (*selection, finding.skill_index)
             groups.setdefault((finding.reason, path), []).append(finding)

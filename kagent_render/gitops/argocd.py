@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
@@ -72,12 +73,11 @@ def announce_parameters(path: Path) -> str:
     """Return the JSON description of the `path` parameter for the Argo CD user interface."""
     roots = list_root_paths(path)
     below = [root for root in roots if root != ".." and not root.startswith("../")]
-    names = ", ".join(printable(root) for root in below[:_MAX_TOOLTIP_ROOTS])
-    more = f" and {len(below) - _MAX_TOOLTIP_ROOTS} more" if len(below) > _MAX_TOOLTIP_ROOTS else ""
+    names = format_list(map(printable, below), _MAX_TOOLTIP_ROOTS)
     announced = {
         "name": "path",
         "title": "Directory",
-        "tooltip": f"Subdirectory to deploy. Projects: {names or 'none'}{more}",
+        "tooltip": f"Subdirectory to deploy. Projects: {names or 'none'}",
         "itemType": "string",
         "collectionType": "string",
         "string": ".",

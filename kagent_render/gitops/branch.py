@@ -25,6 +25,7 @@ from kagent_render.gitops.branch_output import (
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_url_credentials
+from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
@@ -35,7 +36,6 @@ from kagent_render.sources.git.writer import write_tree
 from kagent_render.sources.readers import GitRevision
 
 _HEADS: Final = "refs/heads/"
-_OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REF_LOCKED: Final = re.compile(rb"\.lock'|but expected")
 # Push rejections that indicate a concurrent update.
 _PUSH_RACE: Final = re.compile(
@@ -173,7 +173,7 @@ class LocalBranch:
                 "use the branch that it points to, or choose another name",
             )
         result = self.git.run("rev-parse", "--verify", "--quiet", self.reference, accept=None)
-        if result.status or not _OBJECT_ID.fullmatch(result.text):
+        if result.status or not is_object_id(result.text):
             return None
         kind = self.git.run("cat-file", "-t", result.text, accept=None)
         if kind.status:
@@ -281,7 +281,7 @@ class RemoteBranch:
             )
         for line in result.text.splitlines():
             identifier, _, name = line.partition("\t")
-            if name == reference and _OBJECT_ID.fullmatch(identifier):
+            if name == reference and is_object_id(identifier):
                 return identifier
         return None
 
@@ -484,7 +484,7 @@ class _BranchPublisher:
         """
         log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
         later = self._git.run("log", "-1", "--no-show-signature", log_format, parent).text
-        if later == self._source.commit or not _OBJECT_ID.fullmatch(later):
+        if later == self._source.commit or not is_object_id(later):
             return False
         arguments = ("merge-base", "--is-ancestor", self._source.commit, later)
         return not self._git.run(*arguments, accept=None).status

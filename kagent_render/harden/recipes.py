@@ -34,10 +34,9 @@ from kagent_render.harden.splice import APPEND
 from kagent_render.manifests import v0
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.toolpins import Ability
-from kagent_render.sources.references import list_subjects
+from kagent_render.sources.references import RBAC_GROUP, list_subjects
 from kagent_render.sources.routes import pod_template
 
-_RBAC: Final = "rbac.authorization.k8s.io"
 _ACTIONS: Final = (Ability.CHANGE_CLUSTER, Ability.RUN_CODE, Ability.WRITE, Ability.SEND_DATA)
 _DISABLE_BASH: Final = ("runtimeDefaults", "builtinTools", "disableBash")
 _READ_ONLY_HINT: Final = "in kagent's chart 0.7.23 or later, set `kagent-tools.rbac.readOnly: true`"
@@ -154,10 +153,10 @@ def _edit_bindings(
             yield from edit_object(binding, source, [*fields, (("metadata", "name"), renamed)], ("kind",))
     for target in edit_in:
         added = {
-            "apiVersion": f"{_RBAC}/v1",
+            "apiVersion": f"{RBAC_GROUP}/v1",
             "kind": "RoleBinding",
             "metadata": {"name": f"{name}-edit", "namespace": target},
-            "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": "edit"},
+            "roleRef": {"apiGroup": RBAC_GROUP, "kind": "ClusterRole", "name": "edit"},
             "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace}],
         }
         values = find_values(source, "kagent")

@@ -29,7 +29,7 @@ from kagent_render import __version__
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import Reader
-from kagent_render.compiler.lock.inputs import CompiledPair, DigestedInventory
+from kagent_render.compiler.lock.inputs import CompiledPair, DigestedIndex
 from kagent_render.compiler.policy import Policy
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, restore_decoded
@@ -214,7 +214,7 @@ class CompileCache:
         self._root_key = root_key
         self._prefix = ""
 
-    def diagnose(self, compiled: CompiledPair, digested: DigestedInventory) -> list[Diagnostic]:
+    def diagnose(self, compiled: CompiledPair, digested: DigestedIndex) -> list[Diagnostic]:
         """Return the diagnostics of an agent's sandboxes, compiling them only on a cache miss."""
         if not self._prefix:
             # Secret manifests can cause diagnostics without affecting the rendered files.

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, PairRef, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.wording import find_first_differing_line
+from kagent_render.common.diagnostics.wording import find_first_differing_line, format_list
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.lock.inputs import CompiledPair
@@ -109,9 +109,8 @@ class Drift:
         cause, pairs = self._causes.get((diagnostic.reason, diagnostic.object, diagnostic.field), ("", []))
         if len(pairs) < 2:
             return diagnostic
-        listed = ", ".join(map(self._describe, pairs[:_MAX_LISTED_AGENTS]))
-        more = f" and {len(pairs) - _MAX_LISTED_AGENTS} more" if len(pairs) > _MAX_LISTED_AGENTS else ""
-        message = f"{len(pairs)} locks are stale: {cause} (affects {listed}{more})"
+        listed = format_list(map(self._describe, pairs), _MAX_LISTED_AGENTS)
+        message = f"{len(pairs)} locks are stale: {cause} (affects {listed})"
         return dataclasses.replace(diagnostic, message=message, pair=None)
 
     def _check_agent(self, agent: AgentResult) -> Iterator[Diagnostic]:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
     CONFIG_FILE,
@@ -147,9 +148,9 @@ def missing_project_hint(options: RunOptions) -> str:
     found = sorted(roots_among(_open_reader(options, base).files().paths)) if repository else []
     if not found:
         return "run `kagent-render init` to create one"
-    names = [f"`{printable(os.path.relpath(base / project))}`" for project in found[:_MAX_NAMED_PROJECTS]]
-    more = f" and {len(found) - len(names)} more" if len(found) > len(names) else ""
-    return f"run the command at the top of the repository or in one of its projects: {', '.join(names)}{more}"
+    names = [f"`{printable(os.path.relpath(base / project))}`" for project in found]
+    listed = format_list(names, _MAX_NAMED_PROJECTS)
+    return f"run the command at the top of the repository or in one of its projects: {listed}"
 
 
 def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
@@ -236,17 +237,10 @@ def _open_reader(options: RunOptions, base: Path) -> Reader:
             return GitRevision(base, options.revision)
         if options.staged:
             index_file = os.environ.get("GIT_INDEX_FILE")
-            return _open_index(base, Path(index_file).absolute() if index_file else None)
+            return GitIndex(base, Path(index_file).absolute() if index_file else None)
     except (RepositoryError, ReadError) as error:
-        raise RenderError(str(error)) from None
-    return WorkTree(base, options.edits)
-
-
-def _open_index(base: Path, index: Path | None) -> Reader:
-    try:
-        return GitIndex(base, index)
-    except RepositoryError as error:
         raise RenderError(str(error), error.hint) from None
+    return WorkTree(base, options.edits)
 
 
 def _open_root(

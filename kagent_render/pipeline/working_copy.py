@@ -72,7 +72,7 @@ def _read_file(reader: Reader, path: str) -> PackageFile:
     return PackageFile(reader.read(path), reader.mode(path) == 0o755)
 
 
-def _list_skills(template: AgentTemplate) -> Iterator[tuple[str, ArtifactSource, str]]:
+def list_skills(template: AgentTemplate) -> Iterator[tuple[str, ArtifactSource, str]]:
     """Yield the name, artifact and directory within that artifact of each skill that a template uses."""
     for skill in template.skills:
         yield skill.name, skill.source, ""
@@ -196,7 +196,7 @@ class LocalSkills:
 
     def _replace(self, template: AgentTemplate) -> AgentTemplate:
         local = {}
-        for name, source, inner in _list_skills(template):
+        for name, source, inner in list_skills(template):
             if (package := self._read(name, source, inner)) is not None:
                 origin = GitSource("https://localhost/working-copy", tree_digest(package).partition(":")[2])
                 local[name] = Skill(name, ArtifactSource(origin))
@@ -231,7 +231,7 @@ def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagn
     working_copy = WorkingCopy(root)
     for template in collect_templates(pair.graph for pair in preparation.pairs).values():
         fields = {source: field for field, source in artifact_fields(template)}
-        for name, source, inner in _list_skills(template):
+        for name, source, inner in list_skills(template):
             current = None if source.is_in_tree else working_copy.read_skill(source, inner)
             if current is None and _join(source.path) not in working_copy.problems:
                 continue

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.model import Review
 from kagent_render.review.text import one_line
-from kagent_render.review.wording import format_list
 
 
 def format_annotations(review: Review) -> Iterator[str]:

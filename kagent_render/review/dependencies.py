@@ -14,6 +14,7 @@ from dataclasses import replace
 from functools import cache, cached_property
 from typing import Any, Final, NamedTuple
 
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.document import BuildOrigin, Document, as_mapping
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY, is_external
@@ -27,7 +28,6 @@ from kagent_render.review.model import SubjectSnapshot
 from kagent_render.review.sides import AgentVersion, Side
 from kagent_render.review.textdiff import hide_plugin_values
 from kagent_render.review.topics import Effect
-from kagent_render.review.wording import format_list
 from kagent_render.sources.built import with_default_namespace
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.kinds import Source

@@ -146,14 +146,10 @@ class Fact:
         return self.parent or f"agent {self.path}"
 
 
-def _hash_text(text: str) -> str:
-    return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
-
-
 def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
     """Record a value for the review to compare. It is not displayed if it looks like a credential."""
     shown = REDACTED if must_hide(name, value) else value
-    return Fact(topic, path, name, shown, _hash_text(value), parent)
+    return Fact(topic, path, name, shown, _hash_nested(value), parent)
 
 
 def setting_facts(path: str, prefix: str, spec: Any, parent: str = "") -> Iterator[Fact]:
@@ -174,7 +170,7 @@ def setting_facts(path: str, prefix: str, spec: Any, parent: str = "") -> Iterat
 
 def redacted_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
     """Create a property whose value is compared but never shown in the review."""
-    return Fact(topic, path, name, REDACTED, _hash_text(value), parent)
+    return Fact(topic, path, name, REDACTED, _hash_nested(value), parent)
 
 
 def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tuple[str, str]]:

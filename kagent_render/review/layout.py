@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from kagent_render.access.findings import Finding
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.model import (
     BASE,
@@ -24,7 +25,7 @@ from kagent_render.review.model import (
     format_unchanged,
 )
 from kagent_render.review.topics import Effect
-from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_changes, format_list
+from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_changes
 
 _MAX_CARDS: Final = 2
 """With more new agents than this, as when a chart is installed, each gets one line."""

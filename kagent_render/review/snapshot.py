@@ -23,7 +23,6 @@ from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
-from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.source_identity import source_identity
 from kagent_render.manifests.v0 import as_v1alpha2
@@ -33,7 +32,7 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.results import Compilation
 from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
 from kagent_render.pipeline.status import AgentResult
-from kagent_render.pipeline.working_copy import WorkingCopy
+from kagent_render.pipeline.working_copy import WorkingCopy, list_skills
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     CONTENT_UNAVAILABLE_NOTE,
@@ -390,7 +389,9 @@ class SkillReader:
         This reads the vendored store and the cache or, with `from_source`, the cache and the network.
         """
         for template in self._templates(pair, path):
-            for source, directory in _skill_sources(template, name):
+            for skill, source, directory in list_skills(template):
+                if skill != name:
+                    continue
                 package = self._package(source, from_source)
                 content = package.directory(directory) if package is not None and directory else package
                 if content is not None and tree_digest(content) == digest:
@@ -426,16 +427,6 @@ class SkillReader:
             content = found[source]
             self._packages[key] = content if isinstance(content, Package) else None
         return self._packages[key]
-
-
-def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[ArtifactSource, str]]:
-    """Yield each artifact that provides the named skill, with the skill's directory inside it."""
-    for skill in template.skills:
-        if skill.name == name:
-            yield skill.source, ""
-    for plugin in template.plugins:
-        if name in plugin.skills:
-            yield plugin.source, skill_directory(name)
 
 
 def find_unpinned_edits(

@@ -10,11 +10,11 @@ from __future__ import annotations
 import os.path
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.review import topics
 from kagent_render.review.changes import MAX_VALUE_CHARS, Change, ChangeKind, Patch
@@ -198,14 +198,6 @@ def _make_line(group: Sequence[Change], text: str) -> Line:
         is_sentence
         or any(change.is_critical and change.widens and change.topic == topics.TOOL for change in group),
     )
-
-
-def format_list(names: Iterable[str], limit: int) -> str:
-    """Join up to `limit` names, and count the rest."""
-    distinct = list(dict.fromkeys(names))
-    if len(distinct) <= limit + 1:
-        return ", ".join(distinct)
-    return f"{', '.join(distinct[:limit])} and {len(distinct) - limit} more"
 
 
 def _format_value(change: Change) -> str:

@@ -46,6 +46,7 @@ from kagent_apply.model.errors import (
     StartFailedError,
 )
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
+from kagent_render.compiler.origins import DEFAULT_PORTS
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
 POLICY_NAME: Final = "default"
@@ -53,7 +54,6 @@ POLICY_NAME: Final = "default"
 
 _LOST_STATES: Final = frozenset({ActorState.CRASHED, ActorState.REVERTING})
 
-_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
 """The gRPC statuses that may mean that the actor no longer exists."""
@@ -415,10 +415,10 @@ def _normalize_rule(rule: ateapi_v1_pb2.EgressRule) -> ateapi_v1_pb2.EgressRule:
     for field, part in normalized.ListFields():
         part.hostnames.sort()
         part.ports.numbers.sort()
-        if field.name not in _DEFAULT_PORTS:
+        if field.name not in DEFAULT_PORTS:
             continue
         if not part.ports.numbers and not part.ports.HasField("all"):
-            part.ports.numbers.append(_DEFAULT_PORTS[field.name])
+            part.ports.numbers.append(DEFAULT_PORTS[field.name])
         for header in part.effects.replace_headers:
             header.header = header.header.lower()
         part.effects.replace_headers.sort(key=lambda header: header.header)

@@ -17,6 +17,7 @@ from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.json import InvalidJsonError, read_json
 from kagent_render.manifests.packages.oci_errors import NoMatchingPlatformError, OciError, unsafe_error
 
@@ -245,9 +246,8 @@ def select_manifest(manifests: Sequence[Descriptor], platform: Platform) -> Desc
 
 def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciError:
     names = dict.fromkeys(str(entry.platform) if entry.platform else "none" for entry in images)
-    listed = ", ".join(f"`{sanitize_text(name)}`" for name in list(names)[:_MAX_LISTED_PLATFORMS])
-    more = f" and {len(names) - _MAX_LISTED_PLATFORMS:,} more" if len(names) > _MAX_LISTED_PLATFORMS else ""
-    available = f"its platforms are {listed}{more}" if names else "the index is empty"
+    listed = format_list((f"`{sanitize_text(name)}`" for name in names), _MAX_LISTED_PLATFORMS)
+    available = f"its platforms are {listed}" if names else "the index is empty"
     error_type = NoMatchingPlatformError if names else OciError
     return error_type(
         Reason.ARTIFACT_NOT_FOUND,

@@ -29,6 +29,14 @@ def join_words(words: Sequence[str], conjunction: str) -> str:
     return f"{', '.join(leading)} {conjunction} {last}" if leading else last
 
 
+def format_list(names: Iterable[str], limit: int) -> str:
+    """Join up to `limit` names, and count the rest."""
+    distinct = list(dict.fromkeys(names))
+    if len(distinct) <= limit + 1:
+        return ", ".join(distinct)
+    return f"{', '.join(distinct[:limit])} and {len(distinct) - limit} more"
+
+
 def format_choices(names: Sequence[str]) -> str:
     """Format one or more alternatives as "`a`, `b` or `c`"."""
     return join_words([f"`{name}`" for name in names], "or")

@@ -118,7 +118,7 @@ class SpecDigests:
 
 
 @value_class
-class DigestedInventory:
+class DigestedIndex:
     """A project's parsed objects and the digests of their specs.
 
     An object whose spec cannot be converted to canonical JSON has no digest, and is listed as invalid in
@@ -129,7 +129,7 @@ class DigestedInventory:
     digests: SpecDigests
 
 
-def digest_specs(inventory: ObjectIndex) -> tuple[DigestedInventory, list[Diagnostic]]:
+def digest_specs(inventory: ObjectIndex) -> tuple[DigestedIndex, list[Diagnostic]]:
     """Digest every object's spec, and report values that canonical JSON cannot represent."""
     digests: dict[ObjectRef, str] = {}
     broken: set[tuple[str, str, str]] = set()
@@ -142,7 +142,7 @@ def digest_specs(inventory: ObjectIndex) -> tuple[DigestedInventory, list[Diagno
             diagnostics.append(_report_undigestable(resource, error))
     if broken:
         inventory = dataclasses.replace(inventory, broken=inventory.broken | broken)
-    return DigestedInventory(inventory, SpecDigests(digests)), diagnostics
+    return DigestedIndex(inventory, SpecDigests(digests)), diagnostics
 
 
 def _objects_with_spec(inventory: ObjectIndex) -> Iterator[ManifestObject]:

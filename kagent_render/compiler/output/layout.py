@@ -57,11 +57,6 @@ class PathInfo:
     role: FileRole
     owner: Owner | None = None
 
-    @property
-    def pair(self) -> PairRef | None:
-        """The agent that the file belongs to, or None for a PlatformAgent's file or a shared file."""
-        return self.owner if isinstance(self.owner, PairRef) else None
-
 
 _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: PathInfo(FileRole.KUSTOMIZATION)}
 

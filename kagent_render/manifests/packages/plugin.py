@@ -22,7 +22,7 @@ from kagent_render.manifests.packages.package import Package, PinnedSelection, t
 from kagent_render.manifests.packages.skill import (
     LFS_POINTER_HINT,
     SKILL_FILE,
-    ContentFinding,
+    ContentProblem,
     ContentResult,
     is_lfs_pointer,
     validate_skill,
@@ -94,14 +94,14 @@ def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
     return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
 
 
-def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
+def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[ContentProblem, ...]]:
     file = package.files.get(MANIFEST_FILE)
     if file is not None:
         return read_manifest(file.data)
     outside = MANIFEST_FILE in package.outside
     problem = "links to a file outside the plugin" if outside else "is missing from the plugin's root"
     return None, (
-        _invalid_finding(problem, "set `source.path` to the directory that contains `plugin.json`"),
+        _invalid_problem(problem, "set `source.path` to the directory that contains `plugin.json`"),
     )
 
 
@@ -110,9 +110,9 @@ def skill_directory(name: str) -> str:
     return f"{_SKILLS}/{unicodedata.normalize('NFC', name)}"
 
 
-def _report_ignored_components(package: Package) -> Iterator[ContentFinding]:
+def _report_ignored_components(package: Package) -> Iterator[ContentProblem]:
     if _MCP_FILE in (*package.files, *package.outside) or package.has_directory(_MCP_FILE):
-        yield ContentFinding(
+        yield ContentProblem(
             Reason.PLUGIN_MANIFEST_IGNORED,
             f"`{_MCP_FILE}` is ignored, so the plugin's MCP servers are not available",
             hint="bind an MCP server under `spec.tools` to use its tools",
@@ -122,31 +122,31 @@ def _report_ignored_components(package: Package) -> Iterator[ContentFinding]:
     extensions = [name for name in directories if _EXTENSION_NAMESPACE.fullmatch(name)]
     if extensions:
         listed = ", ".join(f"`{sanitize_text(name)}`" for name in extensions[:5])
-        yield ContentFinding(
+        yield ContentProblem(
             Reason.PLUGIN_MANIFEST_IGNORED,
             f"the plugin's client-specific extension directories are ignored: {listed}",
             severity=Severity.INFO,
         )
 
 
-def _check_skills_directory(package: Package) -> Iterator[ContentFinding]:
+def _check_skills_directory(package: Package) -> Iterator[ContentProblem]:
     if _SKILLS in package.files:
-        yield ContentFinding(
+        yield ContentProblem(
             Reason.SKILL_INVALID,
             "`skills` is not a directory, so no skill is loaded",
             severity=Severity.WARNING,
         )
     elif not package.has_directory(_SKILLS) and any(_in_skills(path) for path in package.outside):
-        yield ContentFinding(
+        yield ContentProblem(
             Reason.SKILL_INVALID,
             "`skills` links to a path outside the plugin, so no skill is loaded",
             severity=Severity.WARNING,
         )
 
 
-def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
+def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentProblem]:
     if not selected:
-        yield ContentFinding(
+        yield ContentProblem(
             Reason.PLUGIN_UNUSED,
             "the plugin is unused because no skills are selected",
             hint="select skills under `skills`, or remove the plugin",
@@ -157,7 +157,7 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
             yield _report_missing_skill(package, name, index)
             continue
         for problem, hint in validate_skill(package.directory(skill_directory(name)), name):
-            yield ContentFinding(
+            yield ContentProblem(
                 Reason.SKILL_INVALID,
                 f"skill `{sanitize_text(name)}`: {problem}",
                 hint=hint,
@@ -165,15 +165,15 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
             )
 
 
-def _report_missing_skill(package: Package, name: str, index: int) -> ContentFinding:
+def _report_missing_skill(package: Package, name: str, index: int) -> ContentProblem:
     if f"{skill_directory(name)}/{SKILL_FILE}" in package.outside:
         message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` links to a path outside the plugin"
-        return ContentFinding(
+        return ContentProblem(
             Reason.SKILL_INVALID, message, hint="replace it with a regular file", skill_index=index
         )
     present = [child for child in package.children(_SKILLS) if _is_skill(package, child)]
     listed = ", ".join(f"`{sanitize_text(child)}`" for child in present[:10])
-    return ContentFinding(
+    return ContentProblem(
         Reason.SKILL_NOT_FOUND,
         f"the plugin has no skill `{sanitize_text(name)}`",
         hint=f"select one of the plugin's skills: {listed}" if present else "add a skill to the plugin",
@@ -181,7 +181,7 @@ def _report_missing_skill(package: Package, name: str, index: int) -> ContentFin
     )
 
 
-def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
+def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentProblem]:
     """Report invalid skills that the plugin contains but the AgentTemplate does not select.
 
     The agent never loads those skills, so these are notes that do not fail the render.
@@ -190,7 +190,7 @@ def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Itera
     problems = islice(_first_problem_per_skill(package, chosen), _MAX_UNSELECTED_CHECKED)
     for name, problem in problems:
         if problem:
-            yield ContentFinding(
+            yield ContentProblem(
                 Reason.SKILL_INVALID,
                 f"the plugin's skill `{sanitize_text(name)}`, which is not selected, is invalid: {problem}",
                 severity=Severity.INFO,
@@ -217,10 +217,10 @@ def _is_skill(package: Package, name: str) -> bool:
     return bool(name) and "/" not in name and f"{skill_directory(name)}/{SKILL_FILE}" in package.files
 
 
-def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
+def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentProblem, ...]]:
     """Parse `plugin.json`. Return its name and version (None if the file is invalid) and any problems."""
     fields = _parse_json(data)
-    if isinstance(fields, ContentFinding):
+    if isinstance(fields, ContentProblem):
         return None, (fields,)
     schema = _check_schema(fields)
     if schema is not None:
@@ -232,62 +232,62 @@ def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFind
     return PluginManifest(fields["name"], fields.get("version")), ignored
 
 
-def _parse_json(data: bytes) -> dict[str, Any] | ContentFinding:
+def _parse_json(data: bytes) -> dict[str, Any] | ContentProblem:
     if is_lfs_pointer(data):
-        return _invalid_finding("is a Git LFS pointer", LFS_POINTER_HINT)
+        return _invalid_problem("is a Git LFS pointer", LFS_POINTER_HINT)
     if len(data) > _MAX_MANIFEST_BYTES:
-        return _invalid_finding("is larger than 1 MiB")
+        return _invalid_problem("is larger than 1 MiB")
     try:
         fields = read_json(data)
     except InvalidJsonError as error:
-        return _invalid_finding(str(error))
-    return fields if isinstance(fields, dict) else _invalid_finding("is not a JSON object")
+        return _invalid_problem(str(error))
+    return fields if isinstance(fields, dict) else _invalid_problem("is not a JSON object")
 
 
-def _check_schema(fields: dict[str, Any]) -> ContentFinding | None:
+def _check_schema(fields: dict[str, Any]) -> ContentProblem | None:
     schema = fields.get("$schema")
     if schema == SCHEMA:
         return None
     if not isinstance(schema, str) or not schema:
-        return _invalid_finding("has no `$schema`")
+        return _invalid_problem("has no `$schema`")
     version = _SCHEMA_VERSION.fullmatch(schema)
     found = f"version `{version[1]}`" if version else f"the schema `{sanitize_text(schema)}`"
-    return ContentFinding(
+    return ContentProblem(
         Reason.PLUGIN_SCHEMA_UNSUPPORTED,
         f"`{MANIFEST_FILE}` uses {found}, but only Agent Plugins `1.0.0` is supported",
         hint=f"publish the plugin with `$schema` set to `{SCHEMA}`",
     )
 
 
-def _validate_fields(fields: dict[str, Any]) -> tuple[ContentFinding, ...]:
+def _validate_fields(fields: dict[str, Any]) -> tuple[ContentProblem, ...]:
     try:
         _ManifestSchema.model_validate(fields)
     except ValidationError as error:
         names = dict.fromkeys(str(detail["loc"][0]) for detail in error.errors())
         return tuple(
-            _invalid_finding(f"field `{name}` must be {_EXPECTED_VALUES.get(name, 'a string')}")
+            _invalid_problem(f"field `{name}` must be {_EXPECTED_VALUES.get(name, 'a string')}")
             for name in names
         )
     return ()
 
 
-def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentFinding]:
+def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentProblem]:
     for name in sorted(fields.keys() - {"$schema", "extensions", *_ManifestSchema.model_fields}):
-        yield _ignored_finding(f"has an unknown field `{sanitize_text(name)}`, which is ignored")
+        yield _ignored_problem(f"has an unknown field `{sanitize_text(name)}`, which is ignored")
     extensions = fields.get("extensions", {})
     if not isinstance(extensions, dict):
-        yield _ignored_finding("field `extensions` is not an object and is ignored")
+        yield _ignored_problem("field `extensions` is not an object and is ignored")
     elif extensions:
-        yield _ignored_finding(
+        yield _ignored_problem(
             "has client-specific settings in `extensions`, which are ignored", Severity.INFO
         )
 
 
-def _invalid_finding(
+def _invalid_problem(
     problem: str, hint: str = "publish the plugin with a valid Agent Plugins 1.0.0 manifest"
-) -> ContentFinding:
-    return ContentFinding(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
+) -> ContentProblem:
+    return ContentProblem(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
 
 
-def _ignored_finding(problem: str, severity: Severity = Severity.WARNING) -> ContentFinding:
-    return ContentFinding(Reason.PLUGIN_MANIFEST_IGNORED, f"`{MANIFEST_FILE}` {problem}", severity=severity)
+def _ignored_problem(problem: str, severity: Severity = Severity.WARNING) -> ContentProblem:
+    return ContentProblem(Reason.PLUGIN_MANIFEST_IGNORED, f"`{MANIFEST_FILE}` {problem}", severity=severity)

@@ -43,7 +43,7 @@ _YAML_1_2_SUBSTITUTES: Final = {0x85: "\u2003", 0x2028: "\u2003", 0x2029: "\u200
 
 
 @dataclass(frozen=True, slots=True)
-class ContentFinding:
+class ContentProblem:
     """A problem in an artifact's content. The caller turns it into a diagnostic for a manifest field.
 
     `skill_index` is the affected skill's position in the list that the AgentTemplate selects from the
@@ -66,7 +66,7 @@ class ContentResult(NamedTuple):
     """The digests of a skill or plugin, and its problems. `content` is None if any problem is an error."""
 
     content: PinnedSelection | None
-    findings: tuple[ContentFinding, ...]
+    findings: tuple[ContentProblem, ...]
 
 
 def read_skill(package: Package, name: str) -> ContentResult:
@@ -75,7 +75,7 @@ def read_skill(package: Package, name: str) -> ContentResult:
         return ContentResult(
             None,
             (
-                ContentFinding(
+                ContentProblem(
                     Reason.SKILL_NOT_FOUND,
                     f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`",
                     hint="set `source.path` to the directory that contains `SKILL.md`",
@@ -83,7 +83,7 @@ def read_skill(package: Package, name: str) -> ContentResult:
             ),
         )
     findings = tuple(
-        ContentFinding(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
+        ContentProblem(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
         for problem, hint in validate_skill(package, name)
     )
     digest = tree_digest(package)

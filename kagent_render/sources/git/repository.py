@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import ReadError
+from kagent_render.sources.git.objects import is_object_id
 
 if TYPE_CHECKING:
     from dulwich.objects import Commit, ObjectID
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
 _REVISION = re.compile(r"(?P<base>.+?)(?P<steps>(?:[~^][0-9]{0,4})*)")
 _STEP = re.compile(r"([~^])([0-9]*)")
 
-_COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REFERENCE: Final = re.compile(r"refs/[^\0\s]+")
 
 
@@ -171,7 +171,7 @@ def head_commit(repository: Path) -> str | None:
         head = _read_line(directory / "HEAD")
         name = head.removeprefix("ref: ")
         if name == head:
-            return head if _COMMIT.fullmatch(head) else None
+            return head if is_object_id(head) else None
         return _resolve_ref(directory, name)
     except (OSError, ValueError):
         return None
@@ -183,7 +183,7 @@ def read_commit_ids(repository: Path, file: str) -> tuple[str, ...]:
         lines = (git_directory(repository) / file).read_text().split()
     except (OSError, ValueError):
         return ()
-    return tuple(line for line in lines if _COMMIT.fullmatch(line))
+    return tuple(line for line in lines if is_object_id(line))
 
 
 def git_directory(repository: Path) -> Path:
@@ -202,11 +202,11 @@ def _resolve_ref(directory: Path, name: str) -> str | None:
     for base in (directory, common):
         if (base / name).is_file():
             found = _read_line(base / name)
-            return found if _COMMIT.fullmatch(found) else None
+            return found if is_object_id(found) else None
     packed = common / "packed-refs"
     lines = packed.read_text().splitlines() if packed.is_file() else []
     found = next((line[: -len(name) - 1] for line in lines if line.endswith(f" {name}")), "")
-    return found if _COMMIT.fullmatch(found) else None
+    return found if is_object_id(found) else None
 
 
 def _read_line(path: Path) -> str:

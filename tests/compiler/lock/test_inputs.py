@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.lock.inputs import DigestedInventory, digest_specs
+from kagent_render.compiler.lock.inputs import DigestedIndex, digest_specs
 from kagent_render.manifests.decoding import decode_documents
 from tests.sample_manifests import HARNESS, documents, reasons_and_fields
 
@@ -23,7 +23,7 @@ spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
 """
 
 
-def digested(*texts: str) -> tuple[DigestedInventory, list[tuple[str, str | None]]]:
+def digested(*texts: str) -> tuple[DigestedIndex, list[tuple[str, str | None]]]:
     found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
     return found, reasons_and_fields(diagnostics)
 
