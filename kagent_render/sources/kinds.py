@@ -40,7 +40,7 @@ from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
-from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize
+from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize, split_values
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -390,7 +390,7 @@ class KustomizeSource(Source):
     @cached_property
     def _deferred(self) -> list[Candidate]:
         """The builds that this one deploys, if their files are known without building it."""
-        builds = self.context.finder.descend(self.candidate) if self.parent else []
+        builds = self.context.finder.descend(self.candidate) if self.parent or not self.definition else []
         for build in builds if len(builds) > 1 else ():
             plan = build.plan
             if plan.errors or plan.dropped or not plan.resources or any("${" in path for path in plan.inputs):
@@ -521,6 +521,8 @@ class KustomizeSource(Source):
         entry = builder.entrypoints[0]
         if self.is_built:
             self.objects = list(filter(is_object, entry.documents))
+        else:
+            self.objects = list(map(self._place_release, self.objects))
         others = get_list(self.definition.value, "spec", "sources") if self.definition else []
         self.settings = self._describe_origin(
             repoURL=self._options.get("repoURL"),
@@ -547,6 +549,16 @@ class KustomizeSource(Source):
             return
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
+
+    def _place_release(self, document: Document) -> Document:
+        """Give a release of a failed build its likely namespace, so that its agents do not seem to move."""
+        if document.ref.kind != "HelmRelease" or document.ref.namespace:
+            return document
+        namespaces = [written.ref.namespace for written in self.checkout.documents(document.path)]
+        for directory in parent_paths(document.path):
+            path = self.checkout.find_kustomization(directory) or ""
+            namespaces.append(get_field(self.candidate.plan.rewritten, path, 0, "namespace"))
+        return with_metadata(document, {"namespace": next(filter(None, reversed(namespaces)), None)})
 
     def list_gaps(self, needs: Needs, /) -> list[Gap]:
         """See `Source`. A failed build grants the related objects as they are written, and its edits."""
@@ -909,7 +921,7 @@ class HelmSource(Source):
                 failure.diagnostics[0],
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
-                [[chart, installation, list(filter(None, self._values)), None if is_complete else specs]],
+                split_values(self._values, [chart, installation, None if is_complete else specs]),
             )
             return
         self.is_built = True
@@ -918,14 +930,16 @@ class HelmSource(Source):
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]
             for condition in str(dependency.get("condition") or "").split(","):
                 fields.append(condition.strip().split("."))
-            values = [get_field(layer, *keys) for layer in self._values for keys in fields]
+            own = [get_field(layer, *fields[0]) for layer in self._values]
+            shared = [get_field(layer, *keys) for layer in self._values for keys in fields[1:]]
+            values = [own, shared]
             chart = _identify_chart(dependency["repository"], dependency.get("name"), dependency["version"])
             is_related = _names_agents(chart) or _AGENT_VALUES.search(repr(values)) or not self.objects
             self._add_gap(
                 problem,
                 [dependency, options, values],
                 (path for path in inputs if "/templates/" not in f"/{path}"),
-                [[chart, installation, values]] if is_related else [],
+                split_values(own, [chart, installation, shared]) if is_related else [],
             )
         self._add_cluster_gaps(everything, inputs)
 
