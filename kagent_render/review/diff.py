@@ -41,6 +41,7 @@ from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import Reader, Subdirectory
 from kagent_render.compiler.output.layout import Owner
@@ -91,7 +92,6 @@ from kagent_render.review.snapshot import (
 )
 from kagent_render.review.unmodeled import compare_unmodeled
 from kagent_render.review.unreviewed import find_unreviewed
-from kagent_render.review.wording import format_list
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
