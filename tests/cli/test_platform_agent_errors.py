@@ -27,6 +27,7 @@ from tests.cli.platform import (
 )
 from tests.cli.team import PAIR_DIRECTORY, edit
 from tests.running import run, tree
+from tests.tokens import fake_token
 
 LONG = "a" * 57
 DEGRADED: dict[str, tuple[str, str, str]] = {
@@ -176,7 +177,7 @@ def test_erasing_front_door_toolsets_is_reported(platform: Path, front_door: boo
     assert ("PluginConfigErases" in found) is reported
 
 
-LITERAL = "{name: API_TOKEN, value: sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1}"
+LITERAL = f"{{name: API_TOKEN, value: {fake_token('sk-', 30)}}}"
 
 
 def test_strict_plugin_warning_does_not_block_writing(platform: Path) -> None:

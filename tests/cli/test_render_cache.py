@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from tests.cli.team import FILES, edit, write_team
 from tests.running import copy_example, run, tree
 from tests.sources.git_repositories import git
+from tests.tokens import fake_token
 
 _DATABASE = "kagent-render/memo.sqlite"
 
@@ -75,7 +76,7 @@ EDITS: dict[str, Callable[[Path], object]] = {
         + "\n- apiVersion: v1\n  kind: ConfigMap\n  metadata: {name: more, namespace: team}\n"
     ),
     "a literal that looks like a credential": lambda root: edit(
-        root / "harness.yaml", "value: info", "value: sk-abcdefghijklmnopqrstuvwx0123456789"
+        root / "harness.yaml", "value: info", "value: " + fake_token("sk-", 34)
     ),
     "a plugin and its agent": lambda root: (root / "a.yaml").write_text(f"{_PLUGIN}---\n{_AGENT}"),
     "a plugin with a profile that is empty": lambda root: (root / "a.yaml").write_text(

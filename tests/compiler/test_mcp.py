@@ -10,6 +10,7 @@ from kagent_render.compiler.mcp import ResolvedServer, credential_env, credentia
 from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 from tests.sample_manifests import documents, inventory, model, reasons_and_fields, server
+from tests.tokens import fake_token
 
 URL = "description: d, url: 'https://mcp.example.com/mcp'"
 
@@ -138,7 +139,7 @@ def test_credential_variables_record_source_field() -> None:
     [
         (server(f"{{description: d, url: 'https://mcp.example.com/mcp?api_key={KEY}'}}"), "spec.url"),
         (
-            server("{description: d, url: 'https://mcp.example.com/?access_token=h3Kd92LmQx71Zp0a'}"),
+            server(f"{{description: d, url: 'https://mcp.example.com/?access_token={fake_token('', 16)}'}}"),
             "spec.url",
         ),
         (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.faults.repository import EXTRA, SINGLE, Edit, Fault
+from tests.tokens import fake_token
 
 _PLUGIN = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -106,7 +107,7 @@ AGENTS = {
     "a literal that is a credential, under --strict": _agent(
         "spec.deployment.env[0].value", "value: ghp_", "spec:\n",
         "spec:\n  deployment:\n    env:\n    - name: A\n"
-        "      value: ghp_x7Kq2LmZ9pRt4VwY1bNc8DfG3hJs6A0eU5iO\n",
+        f"      value: {fake_token('ghp_', 36)}\n",
         reason="CredentialLiteral", base=SINGLE, args=("--strict",),
     ),
     "an integer beyond 2^53": _agent(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.faults.repository import CONFIG, EXTRA, HARNESS, JUNE_SINGLE, SINGLE, V1ALPHA3, Edit, Fault
+from tests.tokens import fake_token
 
 _NAME = "Harness/python-runtime"
 _VARIANT = "  python: {}\n"
@@ -147,7 +148,7 @@ ENVIRONMENT = {
     ),
     "a literal that is a credential, under --strict": _env(
         "spec.env[0].value", "value: ghp_",
-        "  - name: GITHUB_TOKEN\n    value: ghp_x7Kq2LmZ9pRt4VwY1bNc8DfG3hJs6A0eU5iO\n",
+        f"  - name: GITHUB_TOKEN\n    value: {fake_token('ghp_', 36)}\n",
         "CredentialLiteral", base=SINGLE, args=("--strict",),
     ),
 }  # fmt: skip

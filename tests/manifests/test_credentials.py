@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import string
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +13,7 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.credentials import looks_like_credential
 from tests.manifests.manifests import decode_text, decode_value, manifest, yaml_manifest
+from tests.tokens import fake_token, pem_marker
 
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic
@@ -35,12 +35,6 @@ FIELDS = (
 )
 
 
-def fake_token(prefix: str, length: int, alphabet: str = string.ascii_letters + string.digits) -> str:
-    """Generate a fake token at run time, so that secret scanners do not flag this file."""
-    rng = random.Random(prefix)
-    return prefix + "".join(rng.choice(alphabet) for _ in range(length))
-
-
 PASSWORD = fake_token("", 24)
 
 CREDENTIALS = {
@@ -55,8 +49,8 @@ CREDENTIALS = {
     "Google API key": ("X", fake_token("AIza", 35)),
     "Hugging Face token": ("X", fake_token("hf_", 34)),
     "JSON web token": ("X", f"{fake_token('eyJ', 20)}.{fake_token('eyJ', 30)}.{fake_token('', 40)}"),
-    "private key": ("X", "-----BEGIN " + "RSA PRIVATE KEY-----\nMIIE"),
-    "private key without algorithm": ("X", "-----BEGIN " + "PRIVATE KEY-----"),
+    "private key": ("X", pem_marker("BEGIN", "RSA") + "\nMIIE"),
+    "private key without algorithm": ("X", pem_marker("BEGIN")),
     "inside other text": ("X", f"--token={fake_token('ghp_', 36)}"),
     "password in a URL": ("DATABASE", f"postgres://app:{PASSWORD}@db:5432/x"),
     "bearer header": ("Authorization", "Bearer " + fake_token("", 32)),

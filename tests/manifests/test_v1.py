@@ -9,6 +9,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import KAGENT_V1
 from tests.manifests.manifests import DIGEST, documents
+from tests.tokens import fake_token
 
 _REQUIRED = {
     "Harness": "substrate: {workerPoolRef: {name: p}, snapshotPolicy: {location: 's3://b'}},",
@@ -146,7 +147,7 @@ def test_invalid_origin(host: str) -> None:
     assert (error.reason, error.field) == ("InvalidSpec", "spec.destinations[0].origin")
 
 
-@pytest.mark.parametrize("arguments", ["--api-key=f3Kq9ZxW27LmPb81TgVy", "--token, f3Kq9ZxW27LmPb81TgVy"])
+@pytest.mark.parametrize("arguments", ["--api-key=" + fake_token("", 20), "--token, " + fake_token("", 20)])
 def test_credential_in_arguments_is_reported_without_showing_it(arguments: str) -> None:
     (warning,) = _validate("Harness", f"kagent: {{}}, workload: {{args: [{arguments}]}}")
     assert (warning.reason, warning.sensitive) == ("CredentialLiteral", True)

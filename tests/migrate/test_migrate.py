@@ -29,6 +29,7 @@ from tests.migrate.samples import (
     write,
 )
 from tests.running import run, tree
+from tests.tokens import fake_token
 
 _PINNED_POD = {"image": f"registry.example.com/own@sha256:{'a' * 64}", "cmd": "/serve"}
 _COMMENTED = """\
@@ -156,7 +157,7 @@ def test_dry_run_prints_the_patch_that_would_be_applied(tmp_path: Path) -> None:
 
 
 def test_dry_run_hides_credentials(tmp_path: Path) -> None:
-    token = "q8Zr2LmX9vB4nT7kW1yH5cJ3dF6sP0aG"
+    token = fake_token("", 32)
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: llm}\nstringData: {token: hunter2}\n"
     project(tmp_path, secret + agent(deployment={"env": [{"name": "API_TOKEN", "value": token}]}))
     diff = run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).out

@@ -9,8 +9,9 @@ from typing import Any, Final
 from tests.properties import manifests as make
 from tests.properties.manifests import Manifest
 from tests.properties.repositories import CONFIG, one_file_each, to_yaml
+from tests.tokens import fake_token
 
-WORD: Final = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
+WORD: Final = fake_token("sk-", 30)
 """A realistic credential. It replaces the text `WORD` in every case."""
 
 ENCODED: Final = base64.b64encode(WORD.encode()).decode()

@@ -29,6 +29,7 @@ from tests.properties.test_generated import shuffle_into_files
 from tests.properties.test_interruption import render_with_crash
 from tests.running import run, tree
 from tests.sources.git_repositories import git, stage_files
+from tests.tokens import fake_token
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -200,7 +201,7 @@ def assert_no_partial_files(found: dict[str, bytes], old: dict[str, bytes], new:
 
 # Credential redaction
 
-CREDENTIAL = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
+CREDENTIAL = fake_token("sk-", 30)
 PLANTED: dict[str, dict[str, Any]] = {
     "env": {"env": [{"name": "API_TOKEN", "value": CREDENTIAL}]},
     "env reserved by the operator": {"env": [{"name": "PATH", "value": CREDENTIAL}]},

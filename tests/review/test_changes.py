@@ -19,6 +19,7 @@ from kagent_render.review.changes import (
 from kagent_render.review.facts import Fact, flatten, literal_fact
 from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.topics import PLACEHOLDER_SUFFIX, TOPICS, Effect, Topic
+from tests.tokens import pem_marker
 
 _NAMES = st.sampled_from(["", "a", "b", "a/b", "`|<"])
 _OPPOSITE = {
@@ -74,7 +75,7 @@ _AMBIGUOUS_VALUES: list[object] = [
 
 
 ACCESS_KEY = "AKIA" + "A" * 16
-_PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
+_PEM_HEADER = pem_marker("BEGIN")
 
 # Merged values are reported only if they widen access, so they depend on the direction.
 _SYMMETRIC_TOPICS = [topic for topic in TOPICS if topic != topics.MERGED]
@@ -194,7 +195,7 @@ def test_credential_like_values_are_redacted() -> None:
 
 
 def test_every_line_of_private_key_is_redacted() -> None:
-    lines = ["before", "-----BEGIN RSA PRIVATE KEY-----", "MIIB", "-----END RSA PRIVATE KEY-----", "after"]
+    lines = ["before", pem_marker("BEGIN", "RSA"), "MIIB", pem_marker("END", "RSA"), "after"]
     shown = redact_lines(lines)
     assert (shown[0], shown[-1]) == ("before", "after")
     assert len({*shown[1:4]}) == 1

@@ -357,7 +357,7 @@ LITERALS = {
     "SERVICE_AUTH": "basic",
     "CALLBACK": "https://example.com/?api_key=abcdef",
     "DATABASE": "postgres://user:pass@db.example.com/x",
-    "ANYTHING": "sk-aaaaaaaaaaaaaaaaaaaaaaaaaaaa",
+    "ANYTHING": "sk-" + "a" * 28,
     "SEED": "q8Zr4Lm2Xv9Tn6Kd1Wb7",
 }
 

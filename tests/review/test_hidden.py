@@ -11,6 +11,7 @@ from kagent_render.review.changes import compare_facts
 from kagent_render.review.facts import Fact
 from tests.inputs.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree
+from tests.tokens import fake_token
 
 KEY = "sk-proj-" + "a1B2c3D4e5F6g7H8i9J0" * 2
 
@@ -61,7 +62,7 @@ def test_emoji_and_scripts_pass(text: str) -> None:
 )
 @pytest.mark.parametrize(
     ("old", "key"),
-    [("token", KEY), ("token", "9f8e7d6c5b4a3921" * 2), ("Help.", KEY)],
+    [("token", KEY), ("token", fake_token("", 32, "0123456789abcdef")), ("Help.", KEY)],
     ids=["key", "hex", "prompt"],
 )
 def test_pasted_key_reaches_no_lock(tmp_path: Path, target: str, agents: str, old: str, key: str) -> None:

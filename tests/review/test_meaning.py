@@ -13,6 +13,7 @@ from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.review.test_v0 import READ, Files, calls, changes, clerk, pod, repo, review
 from tests.running import run
 from tests.sources.git_repositories import git
+from tests.tokens import fake_token
 
 __all__ = ["repo"]
 
@@ -82,7 +83,7 @@ def test_lower_token_limit_is_shown_and_passes(repo: Repository) -> None:
 
 
 def test_images_and_flags_are_shown_but_passwords_are_not(repo: Repository) -> None:
-    image = "ghcr.io/example/secret-server:v1.2.3-4f9a1c7d2e8b"
+    image = "ghcr.io/example/secret-server:" + fake_token("v1.2.3-", 12, "0123456789abcdef")
     review(repo, kmcp(image="a:1"), kmcp(image=image, args=["--max-tokens=9", "--password", "hunter2"]))
     text = "\n".join(read_review(repo))
     assert (image in text, "--max-tokens=9" in text, "hunter2" in text) == (True, True, False)

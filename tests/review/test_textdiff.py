@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, compare_skill_files
 from kagent_render.review.textdiff import redact_settings, unified_diff
+from tests.tokens import fake_token
 
 _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
 _TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
@@ -139,6 +140,6 @@ def test_large_file_is_described_by_size_and_mode() -> None:
 
 def test_cloud_role_is_shown_but_not_a_password_beside_it() -> None:
     role = "role-arn: arn:aws:iam::123456789012:role/Admin"
-    lines = [role, f"{role}, password: x7Kq92mZpL4vB8nR"]
+    lines = [role, f"{role}, password: {fake_token('', 16)}"]
     assert redact_settings(lines)[0] == role
-    assert "x7Kq" not in redact_settings(lines)[1]
+    assert fake_token("", 16)[:4] not in redact_settings(lines)[1]

@@ -18,9 +18,10 @@ from kagent_runtime.protocol import Failure, read_failure, reply_text
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.running import run, tree
 from tests.support import REPOSITORY
+from tests.tokens import fake_token
 
 TIMEOUT = 120.0
-API_KEY = "sk-test-5f2c9d1e7b"
+API_KEY = fake_token("sk-test-", 10)
 _EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
 _S3_ENDPOINT = "https://s3.example.com"  # kagent 1.0 requires one.
 _V1 = "api.kagent.dev/v1alpha3"

@@ -13,9 +13,10 @@ from kagent_apply.server.auth.model import AccessConfigError, Caller, Credential
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
+from tests.tokens import fake_token
 
 HERE = "ipv4:127.0.0.1:4711"
-TOKEN = "0123456789abcdef0123456789abcdef"
+TOKEN = fake_token("", 32, "0123456789abcdef")
 HEAD = "apiVersion: apply.kagent.dev/v1alpha1\n"
 RULES = "{rules: [{subjects: [ci], namespaces: [a], verbs: [get]}]}"
 

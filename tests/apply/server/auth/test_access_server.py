@@ -24,8 +24,9 @@ from kagent_apply.server.auth.authn import read_credentials
 from kagent_apply.server.auth.model import UnauthenticatedError
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import WarningLog, replace_file
+from tests.tokens import fake_token
 
-TOKEN = "0123456789abcdef0123456789abcdef"
+TOKEN = fake_token("", 32, "0123456789abcdef")
 TOKENS = f"""\
 apiVersion: apply.kagent.dev/v1alpha1
 kind: TokenList

@@ -29,13 +29,14 @@ from kagent_apply.server.auth.authn import (
 from kagent_apply.server.auth.files import InvalidFileError, WatchedFile
 from kagent_apply.server.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
+from tests.tokens import fake_token
 
 LOCAL_PEER = "ipv4:127.0.0.1:5000"
 REMOTE_PEER = "ipv4:192.0.2.1:5000"
 BY_CERTIFICATE, BY_LOOPBACK = CertificateAuth(), LoopbackAuth()
 ALICE = PeerCertificate("alice")
 
-SECRET = "0123456789abcdef0123456789abcdef"
+SECRET = fake_token("", 32, "0123456789abcdef")
 OTHER = "fedcba9876543210fedcba9876543210"
 HEAD = "apiVersion: apply.kagent.dev/v1alpha1\nkind: TokenList\nspec:\n  tokens:\n"
 

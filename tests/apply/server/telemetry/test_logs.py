@@ -28,6 +28,7 @@ from kagent_apply.server.telemetry.logs import (
     redact_text,
 )
 from kagent_apply.server.telemetry.tracing import continue_trace
+from tests.tokens import pem_marker
 
 LOGGER = logging.getLogger("kagent_apply.test")
 _ANYTHING = (
@@ -293,8 +294,8 @@ def test_logging_configuration_is_restored() -> None:
         (f"a token was {_JWT} and more", _JWT.rpartition(".")[2]),
         ("key sk-" + "a1" * 16, "a1a1a1"),
         ("key AKIA" + "A1" * 8, "A1A1A1"),
-        ("-----BEGIN RSA PRIVATE KEY-----\nMIIE\nabcd\n-----END RSA PRIVATE KEY----- after", "MIIE"),
-        ("-----BEGIN PRIVATE KEY-----\nMIIEcut", "MIIEcut"),
+        (f"{pem_marker('BEGIN', 'RSA')}\nMIIE\nabcd\n{pem_marker('END', 'RSA')} after", "MIIE"),
+        (f"{pem_marker('BEGIN')}\nMIIEcut", "MIIEcut"),
     ],
 )
 def test_redacts_credentials(text: str, secret: str) -> None:
@@ -317,7 +318,7 @@ def test_keeps_ordinary_text(text: str) -> None:
 
 
 def test_keeps_text_after_private_key() -> None:
-    assert redact_text("a -----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY----- b") == f"a {REDACTED} b"
+    assert redact_text(f"a {pem_marker('BEGIN')}\nx\n{pem_marker('END')} b") == f"a {REDACTED} b"
 
 
 @pytest.mark.parametrize(
