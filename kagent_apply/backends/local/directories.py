@@ -6,6 +6,7 @@
     snapshots/NAME/snapshot.json  the snapshot's UID and checksum
     snapshots/NAME/data/          a copy of an actor's data directory
     logs/NAME.log                 an actor's output
+    sockets/                      the echo agent's socket
     tmp/                          directories that are being built or deleted
 
 An actor or snapshot is built in `tmp/`, flushed to disk and then renamed into place. Deletion renames it

@@ -6,14 +6,13 @@ import os
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Final
 from weakref import WeakValueDictionary
 
 import grpc
 
 from kagent_apply.backends.container import Container
 from kagent_apply.backends.driver import ActorName, Route
-from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.local.directories import Directories, remove_directory
 from kagent_apply.loop import run_on_loop
 from kagent_render.common.net import Deadline
 from kagent_runtime.engine import EchoEngine
@@ -21,15 +20,12 @@ from kagent_runtime.protocol import ACTOR_HEADER
 from kagent_runtime.server import CARD_VARIABLE, abort, create_server, read_header
 from kagent_runtime.tasks import Actor
 
-_MAX_SOCKET_DIRECTORY_BYTES: Final = 90
-"""The longest directory path for the socket. Linux and macOS limit the length of a Unix socket's path."""
-
 
 class EchoRunner:
     """A `Runner` that starts no processes. One in-process A2A server echoes the messages sent to any actor.
 
-    A request header selects the actor. The server's Unix socket is in the local backend's directory, or in a
-    temporary directory if the path would exceed the length limit for sockets.
+    A request header selects the actor. The server's Unix socket is in the local backend's directory, where
+    the next server removes it if this one is killed. Without `/proc`, as on macOS, it is in a temporary one.
     """
 
     def __init__(self, directories: Directories) -> None:
@@ -62,13 +58,18 @@ class EchoRunner:
     def close(self) -> None:
         """Stop the server and remove its socket."""
         run_on_loop(self._server.stop(None))
-        self._socket.unlink(missing_ok=True)
         self._cleanup.close()
 
     def _socket_directory(self) -> Path:
-        if len(os.fsencode(self._directories.root)) <= _MAX_SOCKET_DIRECTORY_BYTES:
-            return self._directories.root
-        return Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="kagent-echo-")))
+        sockets = self._directories.root / "sockets"
+        remove_directory(sockets)
+        sockets.mkdir()
+        # A socket's path is limited to about 100 bytes. A descriptor gives any directory a short path.
+        descriptor = os.open(sockets, os.O_RDONLY)
+        self._cleanup.callback(os.close, descriptor)
+        alias = Path(f"/proc/self/fd/{descriptor}")
+        directory = tempfile.TemporaryDirectory(prefix="kagent-echo-", dir=alias if alias.is_dir() else None)
+        return Path(self._cleanup.enter_context(directory))
 
     async def _start_server(self) -> grpc.aio.Server:
         server = create_server(self._resolve)

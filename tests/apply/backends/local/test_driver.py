@@ -27,6 +27,10 @@ def _open(directory: Path) -> LocalDriver:
     return open_local_driver(Settings(echo=True), directory, LocalOptions())
 
 
+def _stored(directory: Path) -> list[Path]:
+    return [path for path in directory.glob("*/*") if path.parent.name != "sockets"]
+
+
 @pytest.fixture
 def driver(tmp_path: Path) -> Iterator[LocalDriver]:
     with closing(_open(tmp_path)) as opened:
@@ -51,7 +55,7 @@ def test_calls_are_idempotent(driver: LocalDriver, actor: Actor, tmp_path: Path)
     for _ in range(2):
         driver.delete_snapshot("team", snapshot, TIMEOUT)
         driver.delete(actor, TIMEOUT)
-    assert list(tmp_path.glob("*/*")) == []
+    assert _stored(tmp_path) == []
 
 
 def test_actor_with_another_uid_is_not_touched(driver: LocalDriver, actor: Actor) -> None:
@@ -93,7 +97,7 @@ def test_full_disk_is_reported_and_leaves_no_files(driver: LocalDriver, actor: A
             driver.save_snapshot(actor, "saved", TIMEOUT)
         with pytest.raises(DriverUnavailableError, match="space"):
             create(driver, "b")
-    assert list(tmp_path.glob("*/*")) == [tmp_path / "actors/a"]
+    assert _stored(tmp_path) == [tmp_path / "actors/a"]
 
 
 @pytest.mark.usefixtures("driver")

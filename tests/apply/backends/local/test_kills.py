@@ -93,3 +93,19 @@ def test_acknowledged_changes_survive(tmp_path: Path) -> None:
 
 if __name__ == "__main__":
     work(Path(sys.argv[1]), *sys.argv[2:])
+
+
+_KILLED_ECHO = """
+import os, pathlib, signal, sys
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.local.echo import EchoRunner
+runner = EchoRunner(Directories(pathlib.Path(sys.argv[1]), 0))
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def test_sockets_of_killed_echo_agents_do_not_pile_up(tmp_path: Path) -> None:
+    state = tmp_path / ("too-long-for-a-socket" * 6)
+    for _ in range(2):
+        assert subprocess.call([sys.executable, "-c", _KILLED_ECHO, state]) == -signal.SIGKILL
+        assert len(list(state.rglob("*.sock"))) == 1
