@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -22,8 +23,8 @@ from kagent_apply.instances.service import Operations
 from kagent_apply.instances.steps import instance_name
 from kagent_apply.instances.workers import start_together
 from kagent_apply.loop import run_on_loop
-from kagent_apply.model.errors import PoolFullError, StatusCode
-from kagent_apply.model.instance import Instance, State
+from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError, StatusCode
+from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.model.requests import CreateRequest
 from tests.apply.backends.substrate.fake_control import FakeControl, Fault
 from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING, V1Control
@@ -32,6 +33,7 @@ from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harn
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import wait_for
 from tests.apply.instances.scenario import AGENT, CREATOR, MemoryRevisions, Scenario
+from tests.apply.store.builders import with_state
 
 EACH_API = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control])
 TIMEOUT = 60
@@ -285,6 +287,34 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
         run_on_loop(suspend([instance for instance, woke in zip(instances, results, strict=True) if woke]))
         assert control.busy_workers() == 0
         run_on_loop(actors.close())
+
+
+def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
+    control = V1Control()
+    with _over_grpc(control) as scenario:
+        instance = _create(scenario.process())
+        actors = Actors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT, whole_instances=False)
+        before = set(control.actors)
+
+        def begin_operation(*_: object) -> bool:
+            assert scenario.store.replace(
+                instance, with_state(instance, State.READY, Operation.SUSPEND), None
+            )
+            return True
+
+        async def connect() -> None:
+            async with actors.connect(instance, ""):
+                pass
+
+        # `prepare` runs after the replacement has read the instance, and before it deletes the old actor.
+        with (
+            patch.object(scenario.driver, "wake", side_effect=ActorGoneError("gone", "retry")),
+            patch.object(scenario.driver, "prepare", begin_operation),
+            pytest.raises(DriverUnavailableError),
+        ):
+            run_on_loop(connect())
+        run_on_loop(actors.close())
+    assert set(control.actors) == before
 
 
 def test_members_of_a_tree_start_together() -> None:

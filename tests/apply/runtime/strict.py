@@ -381,6 +381,7 @@ class SessionServer:
 
     Attributes:
         calls: The session, tool and task of each call.
+        failing_lists: How many of the next `tools/list` requests get a 503.
     """
 
     url: str = ""
@@ -389,6 +390,7 @@ class SessionServer:
     sessions: set[str] = field(default_factory=set)
     calls: list[tuple[str, str, str]] = field(default_factory=list)
     is_down: bool = False
+    failing_lists: int = 0
     cursor: str = ""
 
     @property
@@ -396,6 +398,9 @@ class SessionServer:
         return [task for _, _, task in self.calls]
 
     def __call__(self, request: Request) -> None:
+        if request.command == "DELETE" and not self.is_down:
+            self.sessions.discard(request.headers["mcp-session-id"])
+            return request.reply()
         if self.is_down or request.command != "POST":
             return request.reply(status=503 if self.is_down else 405)
         message, session = json.loads(request.body), request.headers["mcp-session-id"]
@@ -414,6 +419,9 @@ class SessionServer:
             if (result := self.run(task, request)) is None:
                 return None
             result = {"content": [{"type": "text", "text": result}]} if isinstance(result, str) else result
+        elif self.failing_lists:
+            self.failing_lists -= 1
+            return request.reply(status=503)
         else:
             default = {"inputSchema": {"type": "object"}}
             result = {"tools": [{"name": name, **default, **tool} for name, tool in self.tools.items()]}

@@ -301,6 +301,18 @@ def test_session_lasts_across_turns_and_approvals_but_not_into_a_fork(world: Wor
     assert "restarted its session" in json.dumps(world.last.body)
 
 
+@pytest.mark.parametrize(("failures", "is_kept"), [(1, True), (2, False)])
+def test_saved_session_gets_a_second_try(world: World, tmp_path: Path, failures: int, is_kept: bool) -> None:
+    with world.run(tmp_path) as actor:
+        actor.reply("read:select")
+    world.server.failing_lists = failures
+    with world.run(tmp_path) as actor:
+        assert actor.reply("read:pods") == "did pods"
+    first, second = (session for session, _, _ in world.server.calls)
+    assert (first == second) == is_kept
+    assert ("restarted its session" not in json.dumps(world.last.body)) == is_kept
+
+
 @pytest.mark.parametrize("was_used", [True, False])
 @pytest.mark.parametrize("loss", ["expiry", "restart", "restart and expiry", "sandbox"])
 def test_approved_call_is_refused_only_if_a_used_session_is_gone(
