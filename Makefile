@@ -1,6 +1,6 @@
 # Needs Python 3.11 or newer, git and make. Everything else is installed into .venv.
 # macOS's own python3 is too old, so versioned names come first.
-PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
+PYTHON ?= $(shell for version in 3.11 3.12 3.13 3.14 3.15 3; do command -v python$$version && break; done)
 BIN := .venv/bin
 INSTALL := $(BIN)/uv pip install --quiet --python .venv --no-deps
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
@@ -8,7 +8,7 @@ PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder --max-wor
 # Integration tests often wait for other processes, so they get two workers for each core.
 WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() * 2)')
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
-	--no-emit-index-url
+	--no-emit-index-url --python-version 3.11
 PROJECT := pyproject.toml build-requirements.txt
 EXTRAS := $(BIN)/python -m scripts.extra_requirements
 
@@ -51,8 +51,9 @@ test: .venv/.ready ## Run the tests that need only Python packages and git
 	rm -rf $(RENDERED_TEMPLATES_DIR)
 	$(PYTEST) -m "not (process or server or oracle or slow)"
 
+# Most snapshots belong to unit tests, and reporting them as unused would take half a minute.
 test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes; TESTS=PATH selects some
-	$(PYTEST) -n $(WORKERS) -m "process or server or oracle or slow" $(TESTS)
+	$(PYTEST) -n $(WORKERS) --durations 30 --snapshot-disable-unused -m "process or server or oracle or slow" $(TESTS)
 
 test-pods: .venv/.ready ## Build the images and test the manifests in Pods, on kind or a node from packages
 	tests/pods/run.sh
@@ -75,8 +76,8 @@ golden: .venv/.ready ## Record the expected output of the golden repositories
 bench: .venv/.ready ## Measure speed and memory against the budgets
 	$(BIN)/python -m bench
 
-lock: ## Pin the dependencies for development and for each image
-	$(COMPILE) $(PROJECT) --extra dev --output-file requirements.lock
+lock: ## Pin the dependencies for development and for each image; UPGRADE=--upgrade takes the newest versions
+	$(COMPILE) $(PROJECT) $(UPGRADE) --extra dev --output-file requirements.lock
 	$(COMPILE) $(PROJECT) --constraint requirements.lock --output-file images/render/requirements.lock
 	$(COMPILE) $(PROJECT) --constraint requirements.lock --extra apply --output-file images/apply/requirements.lock
 	$(EXTRAS) runtime | $(COMPILE) - --constraint requirements.lock --output-file images/runtime/requirements.lock

@@ -7,6 +7,7 @@ on:
   schedule:
   - cron: "17 3 * * 1"
   workflow_call:
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -35,8 +36,9 @@ jobs:
       matrix:
         include:
         - {os: ubuntu-24.04, python: "3.11"}
-        - {os: ubuntu-24.04, python: "3.13"}
-        - {os: macos-15, python: "3.13"} # This job has never been run.
+        - {os: ubuntu-24.04, python: "3.13"} # the version in the images
+        - {os: ubuntu-24.04, python: "3.15"}
+        - {os: macos-15, python: "3.15"} # This job has never been run.
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:

@@ -1,0 +1,44 @@
+# Propose the newest Python packages that pyproject.toml allows. This workflow has never been run on GitHub.
+# It needs the repository setting "Allow GitHub Actions to create and approve pull requests".
+name: locks
+
+on:
+  schedule:
+  - cron: "43 4 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  upgrade:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      actions: write
+      contents: write
+      pull-requests: write
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with:
+        persist-credentials: false
+    - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+      with:
+        python-version: "3.11"
+    # This job can push, so it must not run the build script of a new release.
+    - run: make .venv/.demo lock UPGRADE="--upgrade --only-binary :all:"
+    - name: Open or update the pull request
+      env:
+        GH_TOKEN: ${{ github.token }}
+      run: |
+        if git diff --quiet; then exit 0; fi
+        title="Upgrade the locked Python packages"
+        git -c user.name='github-actions[bot]' -c user.email='41898282+github-actions[bot]@users.noreply.github.com' \
+          commit --all --message "$title"
+        gh auth setup-git
+        git push --force origin HEAD:refs/heads/upgrade-locks
+        if [ "$(gh pr list --head upgrade-locks --json number --jq length)" = 0 ]; then
+          gh pr create --head upgrade-locks --title "$title" --body "The locks workflow rewrites this branch every week."
+        fi
+        # A push with the workflow's own token starts no checks.
+        gh workflow run ci.yml --ref upgrade-locks
