@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -44,8 +45,11 @@ _SLOW = (
 """The exhaustive and end-to-end suites that `make test` leaves to `make test-integration`."""
 
 
-_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/")
-"""Packages whose tests share a kube-apiserver, which each worker would otherwise start again."""
+_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/", "tests/apply/conformance/", "tests/runtimes/")
+"""Packages whose tests share a server or an installation, which each worker would otherwise repeat."""
+
+_FIRST = ("tests/test_demo.py", "tests/runtimes/", "tests/properties/")
+"""Long files that would sort last, and keep one worker busy after the others have finished."""
 
 
 class _Scheduling(LoadFileScheduling):  # type: ignore[misc]
@@ -64,6 +68,13 @@ def pytest_configure() -> None:
     """Keep temporary files in memory if there is room. The programs under test call `fsync` very often."""
     if directory := memory_directory():
         os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", directory)
+        tempfile.tempdir = directory
+    # With Go's default, kube-apiserver and kubectl spend much of their startup time collecting garbage.
+    os.environ.setdefault("GOGC", "300")
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    items.sort(key=lambda item: not item.nodeid.startswith(_FIRST))
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

@@ -7,10 +7,9 @@ import hashlib
 import os
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
 
-from tests.support import skip_or_fail
+from tests.support import INSTALLED, skip_or_fail
 
 _TIMEOUT_MINUTES = 10
 _FILES = ("package.json", "package-lock.json")
@@ -19,7 +18,7 @@ _FILES = ("package.json", "package-lock.json")
 def npm_install(source: Path, name: str) -> Path:
     """Install the packages locked in `source` and return the directory. `name` is used in errors."""
     lock = (source / "package-lock.json").read_bytes()
-    target = Path(tempfile.gettempdir()) / f"kagent-{source.name}-{hashlib.sha256(lock).hexdigest()[:16]}"
+    target = INSTALLED / f"kagent-{source.name}-{hashlib.sha256(lock).hexdigest()[:16]}"
     with open(target.with_suffix(".lock"), "w") as lock_file:
         fcntl.flock(lock_file, fcntl.LOCK_EX)
         if not target.exists():

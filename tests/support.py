@@ -18,8 +18,10 @@ from scripts import upstream_crds
 
 TESTS = Path(__file__).parent
 REPOSITORY = TESTS.parent
+INSTALLED = Path(tempfile.gettempdir())
+"""Where programs are kept between runs. Read before the tests move their temporary files into memory."""
 
-_GO_ENVIRONMENT = {**os.environ, "CGO_ENABLED": "0"}
+_GO_ENVIRONMENT = dict(os.environ)
 """Copied before the tests change XDG_CACHE_HOME, so that Go uses the cache that `.ci/install` filled."""
 
 LINUX_ONLY = pytest.mark.skipif(
@@ -92,12 +94,12 @@ def go_program(name: str) -> Path:
     digest = hashlib.sha256()
     for path in sorted(source.iterdir()):
         digest.update(path.name.encode() + b"\0" + path.read_bytes())
-    target = Path(tempfile.gettempdir()) / f"kagent-oracle-{name}-{digest.hexdigest()[:16]}"
+    target = INSTALLED / f"kagent-oracle-{name}-{digest.hexdigest()[:16]}"
     if not target.exists():
+        find_go()
         partial = target.with_suffix(f".{os.getpid()}")
         result = subprocess.run(
-            [find_go(), "build", "-o", str(partial), "."],
-            cwd=source,
+            [TESTS / "oracles/build.sh", source, partial],
             capture_output=True,
             text=True,
             env={**_GO_ENVIRONMENT, "GOFLAGS": "-mod=mod"},

@@ -7,10 +7,9 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
-from tests.support import find_program, skip_or_fail
+from tests.support import INSTALLED, find_program, skip_or_fail
 
 
 def venv_install(source: Path, name: str) -> Path:
@@ -18,7 +17,7 @@ def venv_install(source: Path, name: str) -> Path:
     lock = source / "requirements.lock"
     # An environment links to its interpreter, which may belong to another checkout that was since deleted.
     digest = hashlib.sha256(lock.read_bytes() + os.fsencode(sys.executable)).hexdigest()[:16]
-    target = Path(tempfile.gettempdir()) / f"kagent-{source.name}-{digest}"
+    target = INSTALLED / f"kagent-{source.name}-{digest}"
     if not target.exists():
         _install(lock, target, name)
     return target / "bin" / "python"

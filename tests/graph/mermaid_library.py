@@ -7,10 +7,8 @@ import fcntl
 import hashlib
 import subprocess
 import tarfile
-import tempfile
-from pathlib import Path
 
-from tests.support import find_program, skip_or_fail
+from tests.support import INSTALLED, find_program, skip_or_fail
 
 MERMAID = "11.12.1"
 _INTEGRITY = "UlIZrRariB11TY1RtTgUWp65tphtBv4CSq7vyS2ZZ2TgoMjs2nloq+wFqxiwcxlhHUvs7DPGgMjs2aeQxz5h9g=="
@@ -20,7 +18,7 @@ _MEMBER = "package/dist/mermaid.min.js"
 def mermaid_library() -> str:
     """Return Mermaid's source, downloading it with npm once and verifying its checksum."""
     npm = find_program("npm")
-    directory = Path(tempfile.gettempdir()) / f"kagent-mermaid-{MERMAID}"
+    directory = INSTALLED / f"kagent-mermaid-{MERMAID}"
     directory.mkdir(exist_ok=True)
     package = directory / f"mermaid-{MERMAID}.tgz"
     with open(directory / "lock", "w") as lock_file:

@@ -19,6 +19,7 @@ ECHO = shlex.join([sys.executable, "-m", "kagent_runtime", "--engine", "echo"])
 
 
 @pytest.mark.process
+@pytest.mark.usefixtures("forked_runtimes")
 @pytest.mark.parametrize(
     ("engine", "fault", "capability"),
     [
@@ -33,7 +34,7 @@ ECHO = shlex.join([sys.executable, "-m", "kagent_runtime", "--engine", "echo"])
 def test_planted_fault_fails_its_capability(
     engine: str, fault: str, capability: str, snapshot: SnapshotAssertion
 ) -> None:
-    runtime = shlex.join([sys.executable, str(Path(__file__).with_name("faulty_runtime.py")), fault])
+    runtime = shlex.join([sys.executable, "-m", "tests.apply.conformance.faulty_runtime", fault])
     options = ("--runtime", runtime, "--only", capability, "--timeout", "300", "-o", "json")
     done = call("conformance", "--adapter", engine, *options)
     [result] = json.loads(done.out)["capabilities"]

@@ -16,6 +16,7 @@ CATALOG = REPOSITORY / "kagent_render/compiler/capabilities/catalog"
 
 
 @pytest.mark.process
+@pytest.mark.usefixtures("forked_runtimes")
 @pytest.mark.parametrize("engine", ENGINES)
 def test_built_in_record_is_the_output_of_the_suite(engine: str, tmp_path: Path) -> None:
     done = call("conformance", "--adapter", engine, "--timeout", "300", "--write", str(tmp_path / "record"))

@@ -29,6 +29,7 @@ from kagent_runtime.agent import AgentEngine
 from kagent_runtime.config import AgentConfig, ModelConfig
 from kagent_runtime.engine import Turn
 from tests.apply.e2e import fork_server_program
+from tests.apply.runtime.actors import NO_CA_BUNDLE
 
 
 def warm_runtime() -> None:
@@ -43,7 +44,8 @@ def warm_runtime() -> None:
 
 def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
     if "environment" in order:
-        os.environ.update(order["environment"])
+        os.environ.pop("SSL_CERT_FILE", None)
+        os.environ.update(NO_CA_BUNDLE | order["environment"])
         threading.Thread(target=partial(child.ready, port=0), daemon=True).start()
         process.run("python")
     else:

@@ -21,6 +21,8 @@ from kagent_runtime.tasks import Actor
 from kagent_runtime.usage import read_usage
 
 TOKEN = "member-token-1234"
+NO_CA_BUNDLE = {"SSL_CERT_DIR": str(Path(__file__).parent)}
+"""Keeps each HTTP client from parsing the system's certificates, which takes longer than a scripted turn."""
 
 
 def message(text: str, task_id: str = "") -> a2a_pb2.Message:
@@ -107,7 +109,7 @@ def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
     server, port = run_on_loop(start())
     try:
         with (
-            mock.patch.dict(os.environ, {**env, "HOME": str(directory)}, clear=True),
+            mock.patch.dict(os.environ, {**NO_CA_BUNDLE, **env, "HOME": str(directory)}, clear=True),
             mock.patch("kagent_runtime.python.requests.RETRY_DELAYS", (0, 0, 0)),
             connect(port) as caller,
         ):
