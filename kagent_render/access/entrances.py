@@ -62,6 +62,14 @@ class Installation(NamedTuple):
         return ", ".join(sorted(modes))
 
     @property
+    def collectors(self) -> list[Setting]:
+        """The addresses that get traces and logs. Older charts name one even if both are off."""
+        switches = (*self.find("oteltracingenabled"), *self.find("otelloggingenabled"))
+        if {switch.value.lower() for switch in switches} == {"false"}:
+            return []
+        return [setting for setting in self.find("endpoint") if "otlp" in setting.name]
+
+    @property
     def has_shell(self) -> bool:
         """Whether kagent 1.0's own runtime gives agents a shell."""
         return {setting.value.lower() for setting in self.find("disablebash")} != {"true"}

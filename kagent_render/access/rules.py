@@ -166,8 +166,9 @@ def _list_addresses(pod: Pod) -> Iterator[Connection]:
 def _list_credentials(profile: Profile) -> Iterator[Grant]:
     """Grant a Secret, a token or the conversations, and the place that gets it: a host, a Pod or a prompt.
 
-    Plain HTTP and weakened TLS are other places. So is an address in the variables of a Pod. A Secret's
-    origin in a secret store is granted with it, whereas its value may be rotated.
+    Plain HTTP and weakened TLS are other places. So is an address in the variables of a Pod, and an outside
+    collector of kagent's traces. A Secret's origin in a secret store is granted with it, whereas its value
+    may be rotated.
     """
     environment = profile.environment
     for connection in (*profile.hosts, *profile.skills):
@@ -205,10 +206,16 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
 
 
 def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
-    # The controller can send all calls between agents and tools through a proxy.
     for controller in filter(pod_template, filter(is_installation, profile.documents)):
-        for _, url, step in read_installation(profile.environment).find("proxyurl"):
-            connection = Connection(url, controller.ref.namespace or "", step, tokens=[_CONVERSATIONS])
+        installation, namespace = read_installation(profile.environment), controller.ref.namespace or ""
+        # The controller can send all calls between agents and tools through a proxy.
+        receivers = installation.find("proxyurl")
+        # It also copies its OpenTelemetry settings to every agent, whose traces hold the conversations.
+        for collector in installation.collectors:
+            if profile.environment.graph.routes.trace(collector.value, namespace).external_hosts:
+                receivers.append(collector)
+        for _, url, step in receivers:
+            connection = Connection(url, namespace, step, tokens=[_CONVERSATIONS])
             yield from _send(connection, profile.environment) if url else ()
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
@@ -632,8 +639,8 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
     proxy = frozenset([Guard("proxy", Step(name))] if target != name else ())
     for way, paths, guards, steps in list_entrances(environment, namespace, name):
         subject = f"Service {namespace}/{target}".replace(" /", " ")
-        text = f"can be reached through {way}"
         for path in sorted(paths):
+            text = f"can be reached through {way}" + (f" at {path}" if path[1:].endswith("/*") else "")
             yield Grant((namespace, target, way), subject, text, steps, path, guards=guards | proxy)
 
 

@@ -9,6 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Final
 
 from kagent_render.access.findings import Finding
@@ -111,38 +112,41 @@ def build_blocks(review: Review) -> list[Block]:
 
 
 def _describe_findings(review: Review) -> Iterator[Block]:
-    """Yield each finding once, under the agents that it affects."""
-    unreviewed = {path for file in review.unreviewed for path in (file.path, file.origin)}
+    """Yield one block with all findings, if there are any, so that they stay at the top."""
+    unreviewed: set[str] = set()
+    for file in review.unreviewed:
+        unreviewed.update((file.path, file.origin))
     alike: defaultdict[str, list[Finding]] = defaultdict(list)
     for finding in review.findings:
         # An unread file is shown with its diff, under "Not reviewed".
         if finding.agents or finding.rule != "unread" or finding.file not in unreviewed:
             alike[f"{finding.message} [{finding.rule}]"].append(finding)
-    # One heading keeps all findings at the top. A line that is not about all of its agents says so.
-    heading = _name_affected([finding for findings in alike.values() for finding in findings], review)
+    everyone, everywhere = _list_affected(chain.from_iterable(alike.values()), review)
     lines = []
-    for text, findings in alike.items():
-        first, affected = findings[0], _name_affected(findings, review)
-        line = Line(RISK, text, Effect.WIDENS, detail=first.detail, is_consequence=True)
+    for message, findings in alike.items():
+        first, (agents, place) = findings[0], _list_affected(findings, review)
+        text, detail = message, first.detail
         # Only an ability has a path. Any other finding needs just its position.
         if first.rule != "ability":
-            line = replace(
-                line, text=f"{text} ({first.file}{f':{first.line}' if first.line else ''})", detail=""
-            )
-        if (
-            affected != heading
-            and (count := len({agent for found in findings for agent in found.agents})) > 2
-        ):
-            affected = f"{count} of them"
-        lines.append(line if affected in ("", heading) else replace(line, text=f"{affected}: {line.text}"))
+            position = f"{first.file}:{first.line}" if first.line else first.file
+            text, detail = f"{text} ({position})", ""
+        # A line that is not about all that the heading names says so.
+        if place != everywhere:
+            text = f"{place}: {text}"
+        if agents and agents != everyone:
+            text = f"{format_list(agents, 2)}: {text}"
+        lines.append(Line(RISK, text, Effect.WIDENS, detail=detail, is_consequence=True))
     if lines:
-        yield Block(heading, lines)
+        yield Block(f"{format_list(everyone, _MAX_NAMES)} {everywhere}".strip(), lines)
 
 
-def _name_affected(findings: Sequence[Finding], review: Review) -> str:
-    names = format_list(sorted(agent for finding in findings for agent in finding.agents), _MAX_NAMES)
-    places = sorted({finding.environment for finding in findings} - {""})
-    return f"{names} in {format_list(places, 2)}".lstrip() if 0 < len(places) < review.environments else names
+def _list_affected(findings: Iterable[Finding], review: Review) -> tuple[list[str], str]:
+    """Return the agents of some findings, and words such as `in prod` unless all environments have them."""
+    agents, places = set[str](), set[str]()
+    for finding in findings:
+        agents.update(finding.agents)
+        places.add(finding.environment)
+    return sorted(agents), f"in {format_list(sorted(places), 2)}" if len(places) < review.environments else ""
 
 
 def format_title(subject: Subject) -> str:

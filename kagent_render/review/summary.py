@@ -47,7 +47,7 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
 
 
 def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str]]:
-    """Yield the sign, the name and the value of each line with the sign `side`. A name includes its parent."""
+    """Yield the sign, name and value of each line with the sign `side`. A name includes its parent."""
     parents: list[tuple[int, str]] = []
     for line in lines:
         sign, text = line[:1], line[1:].strip()

@@ -38,7 +38,7 @@ def workload(name: str = "ops/tools", account: str = "tools", **container: Any) 
 
 
 def to_yaml(objects: list[Json]) -> str:
-    return yaml.safe_dump_all(json.loads(json.dumps(objects)), sort_keys=False)
+    return yaml.dump_all(json.loads(json.dumps(objects)), Dumper=yaml.CSafeDumper, sort_keys=False)
 
 
 def parse(objects: list[Json]) -> list[Document]:

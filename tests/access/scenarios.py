@@ -910,6 +910,18 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
         "login of the controller": (controller(), UNUSED_SERVERS),
         "first use of an idle server": (controller() | UNUSED_SERVERS, tools("read", "read", server="b")),
+        "traces sent outside": (
+            controller(OTEL_TRACING_ENABLED="false", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
+            controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
+        ),
+        "logs sent outside": (
+            controller(),
+            controller(
+                OTEL_TRACING_ENABLED="false",
+                OTEL_LOGGING_ENABLED="true",
+                OTEL_EXPORTER_OTLP_LOGS_ENDPOINT="t.example.com:4317",
+            ),
+        ),
         "snapshots": (sandbox(), sandbox(bucket="other/b")),
         "provider behind a gateway": (model_gateway(), model_gateway("gemini")),
         "address in a server's ConfigMap": (
@@ -1590,6 +1602,12 @@ ROUTINE: dict[str, Scenario] = {
     "renamed agent with an unknown field": (
         files(agent=agent(spec={"future": 1})),
         files(agent=agent(name="b", spec={"future": 1})),
+    ),
+    "traces kept in the cluster": (
+        controller(),
+        controller(
+            OTEL_EXPORTER_OTLP_ENDPOINT="http://tempo.monitoring:4317", OTHER_ENDPOINT="https://a.example.com"
+        ),
     ),
     "unused servers": ({}, UNUSED_SERVERS),
     "default model": ({}, files(agent=agent(modelConfig=None))),

@@ -1,12 +1,26 @@
 """Each clause of the risk rules has an edit that fails it and one that passes."""
 
+import re
+
 import pytest
 import yaml
 
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
-from tests.access.scenarios import BASE, GAINS, HIDDEN, ONE_WAY, ROUTINE, WITH_CREDENTIALS, files, project
+from tests.access.scenarios import (
+    BASE,
+    GAINS,
+    HIDDEN,
+    ONE_WAY,
+    ROUTINE,
+    WITH_CREDENTIALS,
+    files,
+    kustomization,
+    pod,
+    project,
+    route,
+)
 from tests.artifacts.archive.archives import ordinary_zip
 from tests.inputs.repository import Repository
 from tests.review.projects import SKILL
@@ -95,6 +109,22 @@ def test_network_policy_on_a_path_widens(repo: Repository, selector: str, widens
 def test_escalation_to_the_whole_cluster_is_indirect(repo: Repository, roles: list[Json]) -> None:
     first = show(repo, agent(uses("k8s_apply_manifest")), *server(), *roles)["medic"]["abilities"][0]
     assert (first["ability"], first["namespaces"], first["basis"]) == ("read-secrets", ["*"], "indirect")
+
+
+def test_finding_says_what_it_replaces(repo: Repository) -> None:
+    (finding,) = review(repo, route(host="old.example.com"), route(host="new.example.com"))["findings"]
+    assert re.search(r"new\.example\.com.*before.*old\.example\.com", finding["message"])
+
+
+def test_repaired_build_is_named_first(repo: Repository) -> None:
+    assert review(repo, kustomization("missing.yaml"), kustomization())["risky"]
+    assert "did not build before" in run("diff", cwd=repo.path).out.splitlines()[2]
+
+
+def test_only_the_widening_gate_speaks_of_widening(repo: Repository) -> None:
+    assert review(repo, {}, pod(args=["--port=1"]))["widens"]
+    assert "widen" not in run("diff", "--fail-on", "risk", cwd=repo.path).out
+    assert "(widens)" in run("diff", "--fail-on", "widening", cwd=repo.path).out
 
 
 def test_reference_is_current() -> None:
