@@ -215,8 +215,8 @@ def read_destination(source: Source) -> str:
 
 
 def _is_left_out(root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]) -> bool:
-    """Return whether the kustomization beside a source, or beside its directory, does not include it."""
-    for depth, directory in enumerate(list(parent_paths(root.path))[:2]):
+    """Return whether a kustomization beside a source, or up to two directories above, does not include it."""
+    for depth, directory in enumerate(list(parent_paths(root.path))[:3]):
         neighbor = find_kustomization(directory)
         if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
             continue

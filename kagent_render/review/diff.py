@@ -364,7 +364,9 @@ class _ReviewBuilder:
             (self._head, self._base, "did not build before, so what it deploys counts as new"),
         ):
             built = [source for source in side.inventory.sources if source.matters and source.is_built]
-            if labels := [source.label for source in built if other.has_failed(source)]:
+            if labels := [
+                source.label for source in built if other.has_failed(source) and not side.has_failed(source)
+            ]:
                 yield f"{format_list(labels, 2)} {text}"
         # A chart that was not built may install it too.
         if bool(self._base.installation) != bool(self._head.installation) and not self._unreviewed:

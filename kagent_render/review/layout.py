@@ -31,6 +31,8 @@ from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_
 
 _MAX_CARDS: Final = 2
 """With more new agents than this, as when a chart is installed, each gets one line."""
+_MAX_DETAILED_FINDINGS: Final = 2
+_FIRST_RULES: Final = ("ability", "exposure")
 _MAX_NAMES: Final = 3
 _MAX_REMOVED: Final = 50
 
@@ -102,7 +104,7 @@ def build_blocks(review: Review) -> list[Block]:
         blocks.append(
             Block("Not reviewed", sorted(_describe_unreviewed(review), key=lambda line: line.mark != RISK))
         )
-    # Findings come first, in the order of their rules. The agents' other lines may continue the last block.
+    # Findings come first. The agents' other lines may continue the last block.
     findings = list(_describe_findings(review))
     blocks.sort(key=lambda block: block.rank)
     if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
@@ -122,22 +124,31 @@ def _describe_findings(review: Review) -> Iterator[Block]:
         if finding.agents or finding.rule != "unread" or finding.file not in unreviewed:
             alike[f"{finding.message} [{finding.rule}]"].append(finding)
     everyone, everywhere = _list_affected(chain.from_iterable(alike.values()), review)
-    lines = []
-    for message, findings in alike.items():
+    # With many findings, a heading and the paths would push some of them out of sight.
+    is_long = len(alike) > _MAX_DETAILED_FINDINGS
+    if is_long:
+        everyone, everywhere = [], ""
+    lines, paths = [], []
+    for message, findings in sorted(alike.items(), key=lambda item: item[1][0].rule not in _FIRST_RULES):
         first, (agents, place) = findings[0], _list_affected(findings, review)
         text, detail = message, first.detail
         # Only an ability has a path. Any other finding needs just its position.
         if first.rule != "ability":
             position = f"{first.file}:{first.line}" if first.line else first.file
             text, detail = f"{text} ({position})", ""
+        elif is_long:
+            paths.append(Line("+", detail))
+            detail = ""
         # A line that is not about all that the heading names says so.
         if place != everywhere:
-            text = f"{place}: {text}"
+            text = f"{text} {place}"
         if agents and agents != everyone:
-            text = f"{format_list(agents, 2)}: {text}"
+            text = f"{format_list(agents, 1)}: {text}"
         lines.append(Line(RISK, text, Effect.WIDENS, detail=detail, is_consequence=True))
     if lines:
         yield Block(f"{format_list(everyone, _MAX_NAMES)} {everywhere}".strip(), lines)
+    if paths:
+        yield Block("Paths to these abilities", paths)
 
 
 def _list_affected(findings: Iterable[Finding], review: Review) -> tuple[list[str], str]:

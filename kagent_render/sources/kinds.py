@@ -21,7 +21,13 @@ from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, MANIFEST_SUFFIXES
 from kagent_render.sources.builder import Builder
-from kagent_render.sources.built import BuildError, may_be_source, split_stream, with_metadata
+from kagent_render.sources.built import (
+    BuildError,
+    may_be_source,
+    split_stream,
+    with_default_namespace,
+    with_metadata,
+)
 from kagent_render.sources.checkout import CHART_FILE, Checkout, parent_paths, resolve_path
 from kagent_render.sources.deployers import find_deployers
 from kagent_render.sources.entrypoints import Candidate, Finder
@@ -520,7 +526,10 @@ class KustomizeSource(Source):
         self.is_built = builder.add_one(self.candidate, peers, listed=True) is not None
         entry = builder.entrypoints[0]
         if self.is_built:
-            self.objects = list(filter(is_object, entry.documents))
+            namespace = self._find_outer_namespace()
+            self.objects = [
+                with_default_namespace(built, namespace) for built in entry.documents if is_object(built)
+            ]
         else:
             self.objects = list(map(self._place_release, self.objects))
         others = get_list(self.definition.value, "spec", "sources") if self.definition else []
@@ -549,6 +558,20 @@ class KustomizeSource(Source):
             return
         for error, dropped in plan.dropped.items():
             self._add_dropped(error, dropped)
+
+    def _find_outer_namespace(self) -> str | None:
+        """Return the namespace of the Flux Kustomizations around a kustomization that nothing deploys.
+
+        Deleting `NAMESPACE/APP/ks.yaml` often leaves `APP/app` behind, which must not seem to be installed anew
+        in `default`.
+        """
+        for directory in () if self.parent or self.definition else list(parent_paths(self.path))[1:3]:
+            path = self.checkout.find_kustomization(directory)
+            for outer in self.context.finder.candidates(path) if path else ():
+                namespace = get_field(outer.plan.rewritten, outer.path, 0, "namespace")
+                if namespace and self.context.finder.children(outer):
+                    return str(namespace)
+        return None
 
     def _place_release(self, document: Document) -> Document:
         """Give a release of a failed build its likely namespace, so that its agents do not seem to move."""

@@ -132,7 +132,8 @@ class UnreadFinder:
             and path not in self._relevant
             and not _SCRIPT.search(path)
         ):
-            return replace(gap, grants=frozenset())
+            message = "this is a scaffolding template, which deploys nothing"
+            return replace(gap, message=message, remedy="review what it generates", grants=frozenset())
         return gap
 
     def _check_file(self, path: str) -> Gap | None:

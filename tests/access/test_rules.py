@@ -26,6 +26,7 @@ from tests.inputs.repository import Repository
 from tests.review.projects import SKILL
 from tests.running import run
 from tests.servers import serving
+from tests.support import find_program
 
 
 def review(repo: Repository, base: Json, edit: Json) -> Json:
@@ -117,8 +118,37 @@ def test_finding_says_what_it_replaces(repo: Repository) -> None:
 
 
 def test_repaired_build_is_named_first(repo: Repository) -> None:
-    assert review(repo, kustomization("missing.yaml"), kustomization())["risky"]
+    broken = {
+        "kustomization.yaml": {"resources": [*BASE], "namespace": "ops", "patches": [{"patch": "a: b"}]}
+    }
+    assert review(repo, broken, kustomization())["risky"]
     assert "did not build before" in run("diff", cwd=repo.path).out.splitlines()[2]
+
+
+@pytest.mark.oracle
+def test_directory_left_behind_is_no_new_installation(repo: Repository) -> None:
+    find_program("kustomize")
+
+    def sync(name: str, path: str, **spec: str) -> Json:
+        source = {"kind": "GitRepository", "name": "flux-system"}
+        version = "kustomize.toolkit.fluxcd.io/v1"
+        return manifest("Kustomization", name, version, spec={"path": path, "sourceRef": source, **spec})
+
+    medic = agent(uses("k8s_get_resources")) | {"metadata": {"name": "medic"}}
+    other = sync("other", "apps/ops/other")
+    both = files(apps__ops__ks=[other, sync("medic", "apps/ops/medic/app", targetNamespace="ops")])
+    base = both | files(
+        cluster__apps=sync("flux-system/apps", "apps/ops"), apps__ops__medic__app__a=medic, roles=ADMIN
+    )
+    base |= {
+        "agent.yaml": None,
+        "apps/ops/kustomization.yaml": {"namespace": "ops", "resources": ["ks.yaml"]},
+        "apps/ops/medic/app/kustomization.yaml": {"resources": ["a.yaml"]},
+    }
+    assert review(repo, base, files(apps__ops__ks=other))["findings"] == []
+    repo.commit()
+    repo.write(both)
+    assert "ability" in [finding["rule"] for finding in repo.run("diff").json["findings"]]
 
 
 def test_only_the_widening_gate_speaks_of_widening(repo: Repository) -> None:
