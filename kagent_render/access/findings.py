@@ -244,7 +244,7 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         suffix = ""
         if before - said:
             suffix = f" (before: {format_names(sorted(before - said))})"
-        elif before >= parts.keys() and cause.document is not gains[0].grant.path[0].document:
+        elif before >= parts.keys() and cause.document:
             suffix = f" ({cause.text} changed)"
         sentences.append(f"{subject} {format_names(parts)}{suffix}".strip())
     if all(gain.profile.is_unused for gain in gains):

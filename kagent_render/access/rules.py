@@ -390,7 +390,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
-            yield Grant(("url", url), subject, f"is called at a new URL on {_name_host(connection)}", path)
+            yield Grant(("url", url), subject, f"is called at a URL on {_name_host(connection)}", path)
             yield Grant(
                 ("headers", server.address),
                 subject,
@@ -804,10 +804,11 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     values for image tags, resources, scheduling, timeouts and logging do not, nor does turning off one of
     kagent's bundled agents.
     """
+    # `sources/units.py` decides which parts of the content a digest covers.
     for gap in profile.gaps:
         for digest in gap.grants:
             step = Step(gap.remedy, place=SourcePosition(gap.path, gap.line, 1))
-            yield Grant(digest, gap.path, f"was not reviewed: {gap.message}", (step,))
+            yield Grant(digest, f"{gap.path} was not reviewed:", gap.message, (step,))
     for document, namespace in profile.documents.items():
         if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
             yield from _list_unknown_fields(document, namespace)

@@ -267,4 +267,4 @@ def normalize_address(url: str, namespace: str) -> str:
     if "." not in host and host != "localhost":
         host = f"{host}.{namespace}"
     # MCP's SDKs serve the same tools at `/mcp` and `/sse`, one for each transport.
-    return f"{host}/{re.sub(r'((^|/)(mcp|sse))*/*$', '', path)}"
+    return host + re.sub(r"(/mcp|/sse)+$", "/mcp", f"/{path.rstrip('/')}")

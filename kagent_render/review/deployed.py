@@ -30,6 +30,7 @@ from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.deployers import read_as_kustomizations
 from kagent_render.sources.kinds import Gap
 from kagent_render.sources.overlays import Kustomizations, Overlay
+from kagent_render.sources.parsing import mentions_kagent
 from kagent_render.sources.readers import WorkTree
 from kagent_render.sources.units import digest_units
 
@@ -169,7 +170,8 @@ def list_output_gaps(
 ) -> Iterator[Gap]:
     """Yield the ways in which one version may deploy something other than its projects' manifests.
 
-    The rule `unread` turns them into grants. So a problem that the base has too stops no unrelated edit.
+    The rule `unread` turns them into grants. So a problem that the base has too stops no unrelated edit,
+    unless it is a link.
     """
     for root in files.branch_roots():
         path = output_path(root, BRANCH_CONFIG)
@@ -193,12 +195,17 @@ def list_output_gaps(
 
 
 def list_abandoned_output(view: RepositoryView) -> Iterator[Gap]:
-    """Yield a gap for each lock outside the output of every project. A deployer may still point there."""
-    for path in view.inventory.paths:
-        if posixpath.basename(path) == LOCK and not view.is_excluded(path):
-            yield _make_gap(
-                path, "no project renders to this directory", [view.inventory.checkout.peek(path)]
-            )
+    """Yield a gap for rendered files outside the output of every project. A deployer may still apply them."""
+    inventory = view.inventory
+    directories = {posixpath.dirname(path) for path in inventory.paths if posixpath.basename(path) == LOCK}
+    paths = [path for path in inventory.paths if posixpath.dirname(path) in directories]
+    for document in inventory.objects:
+        is_rendered = document.ref.kind.endswith(("ActorTemplate", "PreparedRevision"))
+        if is_rendered and mentions_kagent(ascii(document.value).encode()):
+            paths.append(document.path)
+    for path in dict.fromkeys(paths):
+        if not view.is_excluded(path):
+            yield _make_gap(path, "no project renders to this directory", [inventory.checkout.peek(path)])
 
 
 def _make_gap(path: str, message: str, units: Iterable[object]) -> Gap:

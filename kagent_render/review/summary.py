@@ -35,7 +35,7 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
         old, new = _shorten(" ".join(by_sign["-"])), _shorten(" ".join(by_sign["+"]))
         is_complete &= bool(name) and old != new and "…" not in old + new
         if old == new:  # It has moved, or the difference is hidden.
-            words = [name]
+            words = ["changes", name or "a line"]
         elif old and new:
             words = [name, old, "→", new]
         else:
@@ -47,7 +47,7 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
 
 
 def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str]]:
-    """Yield the sign, name and value of each line with the sign `side`. A name includes its parent."""
+    """Yield the sign, name and value of each line with the sign `side`. A name includes its parents."""
     parents: list[tuple[int, str]] = []
     for line in lines:
         sign, text = line[:1], line[1:].strip()
@@ -72,7 +72,7 @@ def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str
         if key not in ("", "value"):
             names.append(key)
         if sign == side:
-            yield sign, ".".join(names[-2:]), value
+            yield sign, ".".join(names[-3:]), value
 
 
 def _shorten(value: str) -> str:

@@ -562,8 +562,8 @@ class KustomizeSource(Source):
     def _find_outer_namespace(self) -> str | None:
         """Return the namespace of the Flux Kustomizations around a kustomization that nothing deploys.
 
-        Deleting `NAMESPACE/APP/ks.yaml` often leaves `APP/app` behind, which must not seem to be installed anew
-        in `default`.
+        Deleting `NAMESPACE/APP/ks.yaml` often leaves `APP/app` behind, which must not seem to be installed
+        anew in `default`.
         """
         for directory in () if self.parent or self.definition else list(parent_paths(self.path))[1:3]:
             path = self.checkout.find_kustomization(directory)

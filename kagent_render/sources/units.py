@@ -15,7 +15,7 @@ from typing import Final
 
 from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, walk_strings
 
 CREDENTIAL_KEY: Final = re.compile(r"(?i)((api|access|license)_?key|password|token|(client|cookie)_?secret)$")
 """Matches the name of a Helm value that holds one credential, and so cannot configure anything."""
@@ -114,6 +114,7 @@ def split_values(layers: Sequence[object], release: object = None) -> list[objec
     for switch in _SWITCHES:
         states = [get_field(layer, *switch.split(".")) for layer in layers]
         state = next((state for state in reversed(states) if state is not None), None)
+        # `true` covers the default, but the default may be off and does not cover `true`.
         if state is not False:
             units += [[*rest, switch, None], [*rest, switch, state]]
     return units
@@ -127,12 +128,14 @@ def without_tuning(values: object, switches: Sequence[str] = (), path: str = "")
         return values
     kept = {}
     for key, value in values.items():
-        # A chart may run a value as a template, which can print anything.
-        if _TUNING.fullmatch(f"{path}{key}") and not re.search(r"\{\{|\\n", repr(value)):
+        # A chart pastes values into YAML, so a quote, a line break or a template could add any field.
+        is_plain = all(re.fullmatch(r"[\w.:/@+\[\]-]*", text) for text in walk_strings(value))
+        if (_TUNING.fullmatch(f"{path}{key}") and is_plain) or (key, value) == ("resources", {}):
             continue
         if f"{path}{key}" in switches and isinstance(value, bool):
             continue
         rest = without_tuning(value, switches, f"{path}{key}.")
+        # A mapping that held only tuning goes with it. One that was empty, like `podSelector`, has a meaning.
         if rest or not value:
             kept[key] = rest
     return kept

@@ -1073,6 +1073,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
             hosted("https://db.example.com/a"),
             hosted("https://db.example.com/amcp"),
         ),
+        "root of a server's host": (hosted("https://db.example.com/sse"), hosted("https://db.example.com/")),
         "sidecar": ({}, pod({"initContainers": [{"name": "a", "image": OTHER}]})),
         "skill's repository": (shell(), files(agent=agent(spec={"skills": {"refs": [OTHER]}}))),
         "controller's image": (controller(), controller(OTHER)),
@@ -1517,6 +1518,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "switch deleted by a later layer": values(
             "k8s-agent: {enabled: false}", "k8s-agent: {enabled: false}\n---\nk8s-agent: {enabled: null}"
         ),
+        "carriage return inside a tag": values("tag: a", 'tag: "a\\rhostPID: true"'),
+        "rendered object without a project": (
+            {},
+            custom("ActorTemplate", "ops/a", "ate.dev/v1alpha1", image="kagent"),
+        ),
         "login proxy turned off": values("", "oauth2-proxy: {enabled: false}"),
         "resources of a role": values("rbac: {resources: [pods]}", "rbac: {resources: [secrets]}"),
         "YAML inside a tag": values("tag: a", 'tag: "a\\nhostPID: true"'),
@@ -1596,7 +1602,7 @@ ROUTINE: dict[str, Scenario] = {
         hosted("https://db.example.com/a/sse"),
     ),
     "tuning in unread values": values(
-        "ui: {image: {tag: a}}",
+        "ui: {image: {tag: a}, resources: {}}",
         "ui: {image: {tag: b}, resources: {limits: {cpu: 1}}, env: [{name: LOG_LEVEL, value: debug}]}",
     ),
     "renamed agent with an unknown field": (
