@@ -332,7 +332,7 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
 
 @_shared
 def _list_server_credentials(server: Server, environment: Environment) -> list[Grant]:
-    grants = list(_list_gateway_credentials(server.route.objects[1:], environment))
+    grants = list(_list_gateway_credentials(server.route.objects, environment))
     for pod in server.pods:
         grants += _list_pod_credentials(pod)
         # A server logs in to the address that it is given, and a proxy sees its account's token.

@@ -586,6 +586,24 @@ def flux_clusters(**directories: str) -> Json:
     return files(**roots)
 
 
+def tenant_clusters(**namespaces: str) -> Json:
+    """Deploy `envs/dev` to each cluster, in a namespace of its own."""
+    roots: Json = {}
+    for cluster, namespace in namespaces.items():
+        roots |= rewritten(flux_clusters(**{cluster: "dev"}), path=f"targetNamespace: {namespace}\n  path")
+    return roots
+
+
+def service_login(secret: str) -> Json:
+    """Return an agent that calls a Service directly, and a policy that adds a Secret to those calls."""
+    reference = uses("k8s_get_resources", server="tools")
+    reference["mcpServer"] |= {"apiGroup": "", "kind": "Service"}
+    targets = [{"kind": "Service", "name": "tools"}]
+    return files(agent=agent(reference)) | policy(
+        "ops/login", targetRefs=targets, auth={"secretRef": {"name": secret}}
+    )
+
+
 def rewritten(originals: Json, **words: str) -> Json:
     """Return files in which each word is replaced."""
     for old, new in words.items():
@@ -803,6 +821,18 @@ GAINS: dict[str, dict[str, Scenario]] = {
             | flux_clusters(c="dev", d="prod")
             | environments(dev=VIEW, prod=ADMIN),
         ),
+        "renamed cluster takes the role of a larger one": (
+            NO_BASE
+            | environments(dev=VIEW)
+            | flux_clusters(a="dev", b="dev")
+            | files(envs__more__roles=ADMIN)
+            | rewritten(
+                {"clusters/a/more.yaml": flux_clusters(a="more")["clusters/a/apps.yaml"]}, apps="more"
+            ),
+            dict.fromkeys([*flux_clusters(a="dev", b="dev"), "clusters/a/more.yaml", "envs/more/roles.yaml"])
+            | flux_clusters(c="dev")
+            | files(envs__dev__more=ADMIN),
+        ),
         "role of a removed environment": (
             DEV_IS_ADMIN,
             dict.fromkeys(environments(dev=ADMIN)) | environments(prod=ADMIN),
@@ -910,6 +940,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
         "login of the controller": (controller(), UNUSED_SERVERS),
         "first use of an idle server": (controller() | UNUSED_SERVERS, tools("read", "read", server="b")),
+        "login that a policy adds at a Service": (service_login("a"), service_login("b")),
         "traces sent outside": (
             controller(OTEL_TRACING_ENABLED="false", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
             controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
@@ -1274,6 +1305,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "Pod with a role that was left out": inclusion(
             unknown() | TWO_ACCOUNTS, canary("strong", image=OTHER)
         ),
+        "account that only a left-out copy of the Pod had": (
+            unknown() | TWO_ACCOUNTS | kustomization() | files(copy=workload(account="strong", image=OTHER)),
+            unknown(account="strong"),
+        ),
         "unknown object that another server has": (
             USES_BOTH | second_server() | rewritten(pod_identity("a"), tools="second"),
             pod({"serviceAccountName": "second"}),
@@ -1523,6 +1558,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "Secret in a tuning variable": values(
             "", "env: [{name: TIMEOUT, valueFrom: {secretKeyRef: {name: a}}}]"
         ),
+        "unknown field of a second server": (
+            files(agent=agent(uses("a"), uses("a", server="b")), more=remote("b")) | hosted(future=1),
+            files(more=remote("b") | {"spec": remote()["spec"] | {"future": 1}}),
+        ),
         "unknown field of a second agent": (
             files(agent=[agent(spec={"future": 1}), agent(name="b")]),
             files(agent=[agent(spec={"future": 1}), agent(name="b", spec={"future": 1})]),
@@ -1602,6 +1641,14 @@ ROUTINE: dict[str, Scenario] = {
     "renamed agent with an unknown field": (
         files(agent=agent(spec={"future": 1})),
         files(agent=agent(name="b", spec={"future": 1})),
+    ),
+    "second user of a model with an unknown field": (
+        files(model=model(future=1)),
+        files(more=agent(name="b")),
+    ),
+    "traces kept in the controller's namespace": (
+        controller() | alias("a.example.com"),
+        controller(OTEL_EXPORTER_OTLP_ENDPOINT="http://alias:4317"),
     ),
     "traces kept in the cluster": (
         controller(),
@@ -1714,6 +1761,17 @@ ROUTINE: dict[str, Scenario] = {
     "renamed environments": (
         DEV_IS_ADMIN,
         dict.fromkeys(environments(dev=ADMIN, prod=VIEW)) | environments(test=ADMIN, live=VIEW),
+    ),
+    "renamed clusters that differ only in their namespace": (
+        NO_BASE | environments(dev=ADMIN) | tenant_clusters(a="shop", b="bank"),
+        dict.fromkeys(flux_clusters(a="dev", b="dev"))
+        | tenant_clusters(y="bank", z="shop")
+        | files(envs__dev__agent=agent()),
+    ),
+    "repository without manifests": (NO_BASE | {"README.md": "a"}, {"README.md": "b"}),
+    "exposed server's namespace written out": (
+        files(server=[*server()[:2], workload("tools")[0], workload()[1]]) | ingress(),
+        files(server=server()),
     ),
     "key that nobody reads": (second_key("a"), second_key("b")),
     "login at a store": (

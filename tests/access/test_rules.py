@@ -5,6 +5,7 @@ import re
 import pytest
 import yaml
 
+from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
@@ -16,10 +17,12 @@ from tests.access.scenarios import (
     ROUTINE,
     WITH_CREDENTIALS,
     files,
+    kmcp,
     kustomization,
     pod,
     project,
     route,
+    unknown,
 )
 from tests.artifacts.archive.archives import ordinary_zip
 from tests.inputs.repository import Repository
@@ -115,6 +118,24 @@ def test_escalation_to_the_whole_cluster_is_indirect(repo: Repository, roles: li
 def test_finding_says_what_it_replaces(repo: Repository) -> None:
     (finding,) = review(repo, route(host="old.example.com"), route(host="new.example.com"))["findings"]
     assert re.search(r"new\.example\.com.*before.*old\.example\.com", finding["message"])
+
+
+@pytest.mark.parametrize(("scope", "is_covered"), [("shop", True), ("", False)])
+def test_all_namespaces_cover_nothing_outside_the_cluster(scope: str, is_covered: bool) -> None:
+    baseline = Baseline([Grant("run-code", "", "", (), scope="*")])
+    assert (baseline.subtract(Grant("run-code", "", "", (), scope)) is None) == is_covered
+
+
+@pytest.mark.parametrize("path", ["/", "/api"])
+def test_finding_names_a_path_below_the_root(repo: Repository, path: str) -> None:
+    (finding,) = review(repo, {}, route(matches=[{"path": {"value": path}}]))["findings"]
+    assert (f" at {path}" in finding["message"]) == (path != "/")
+
+
+@pytest.mark.parametrize("is_remote", [True, False])
+def test_server_does_not_lead_to_itself(repo: Repository, is_remote: bool) -> None:
+    findings = review(repo, {}, unknown() if is_remote else kmcp())["findings"]
+    assert ("leads to server" in str(findings)) == is_remote
 
 
 def test_repaired_build_is_named_first(repo: Repository) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
-from tests.cli.team import CONFIG
+from tests.cli.team import CONFIG, LOCK
 from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.sources.git_repositories import git
@@ -42,7 +42,7 @@ def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
     pull.apply(*BYPASSES[bypass])
     for head in (["HEAD"], ["--staged"], []):
         result = diff(pull, *head, "--fail-on", "widening")
-        assert result.status == 1
+        assert (result.status, result.json["risky"]) == (1, True)
         assert "unexplained" in widening_topics(result)
 
 
@@ -74,7 +74,51 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
     marker.parent.mkdir(parents=True)
     marker.write_text(CONFIG)
     pull.commit()
-    assert "unexplained" in widening_topics(diff(pull, "HEAD"))
+    result = diff(pull, "HEAD")
+    assert "unexplained" in widening_topics(result)
+    assert result.json["risky"]
+    # The marker and the lock stay the same, so only the edited output can fail the gate.
+    pull.merge()
+    template = next((pull.repository / root).glob("rendered/*/*/*/actortemplates/*"))
+    template.write_text(template.read_text().replace("smuggled", "other"))
+    assert diff(pull).json["risky"]
+
+
+@pytest.mark.parametrize("step", ["plant ghost", "edit prompt", "delete config"])
+def test_output_gap_is_risky_only_when_new(pull: PullRequest, step: str) -> None:
+    pull.apply(step)
+    assert diff(pull, "HEAD").json["risky"]
+    pull.merge()
+    (pull.repository / "README.md").write_text("Agents\n")
+    assert not diff(pull).json["risky"]
+
+
+def test_second_edit_of_output_is_risky(pull: PullRequest) -> None:
+    pull.apply("edit output")
+    pull.merge()
+    pull.replace("rendered/*/*/*/actortemplates/*", "smuggled", "other")
+    assert diff(pull).json["risky"]
+
+
+def test_missing_lock_is_risky(pull: PullRequest) -> None:
+    pull.apply("delete lock")
+    assert diff(pull, "HEAD").json["risky"]
+
+
+def test_abandoned_output_is_risky(pull: PullRequest) -> None:
+    pull.apply("move output", "render")
+    review = diff(pull, "HEAD").json
+    assert review["risky"]
+    assert ("unread", f"{ROOT}/{LOCK}") in [(found["rule"], found["file"]) for found in review["findings"]]
+    pull.merge()
+    pull.apply("edit lock")
+    assert diff(pull, "HEAD").json["risky"]
+
+
+@pytest.mark.parametrize(("pattern", "is_risky"), [("!drafts", True), ("*.yaml", False)])
+def test_new_exclusion_is_risky(pull: PullRequest, pattern: str, is_risky: bool) -> None:
+    pull.replace("kagent-render.yaml", "spec:\n", f'spec:\n  sources: ["{pattern}"]\n')
+    assert diff(pull).json["risky"] == is_risky
 
 
 @pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
@@ -194,7 +238,8 @@ def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, dire
         )
         (overlay / "patch.yaml").write_text(f"[{{op: add, path: /spec/containers/0/image, value: {image}}}]")
         pull.apply("edit prompt", "render")
-        assert diff(pull, "HEAD").json["widens"] == widens
+        review = diff(pull, "HEAD").json
+        assert (review["widens"], review["risky"]) == (widens, widens)
         pull.merge()
 
 
