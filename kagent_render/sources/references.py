@@ -65,6 +65,8 @@ _INERT_KINDS: Final = re.compile(
     # The meaning of these is known, so they have edges of their own.
     r"|Service|ServiceAccount|.*NetworkPolicy"
     r"|HelmRelease|Kustomization|Application(Set)?"
+    # Our own output names the controller that an actor calls, which is no way in from outside.
+    r"|(Prepared)?ActorTemplate|PreparedRevision"
 )
 _ACCOUNT_IDENTITY: Final = re.compile(
     r"(?:system:serviceaccount:|svc\.id\.goog\[|/subject/ns/)([\w-]+)(?::|/sa/|/)([\w.-]+)"

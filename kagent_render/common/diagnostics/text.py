@@ -117,7 +117,8 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
         shows_all = same[0].reason in (Reason.MIGRATION_LOSSY, Reason.MIGRATION_INCOMPLETE)
         limit = len(same) if shows_all else _MAX_LOCATIONS
         for diagnostic in same[:limit]:
-            yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
+            if diagnostic.source is not None:
+                yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
         if len(same) > limit:
             yield f"  {style.frame('=')} and {plural(len(same) - limit, 'more location')}"
         for hint in (hint for hint, last_message in last.items() if last_message == message):
