@@ -116,7 +116,7 @@ def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
     assert "--output github" in " ".join(annotating)
     assert " ".join(arguments) == (
         "diff --offline --path . --anonymous-charts"
-        " --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"
+        " --output markdown --max-size 65000 --exit-code --fail-on risk -- HEAD^1 HEAD"
     )
     assert "2 agents change, with the same access" in job.summary
     assert job.outputs["changed"] == "true"

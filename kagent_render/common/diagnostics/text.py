@@ -117,7 +117,7 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
         shows_all = same[0].reason in (Reason.MIGRATION_LOSSY, Reason.MIGRATION_INCOMPLETE)
         limit = len(same) if shows_all else _MAX_LOCATIONS
         for diagnostic in same[:limit]:
-            if diagnostic.source is not None:
+            if diagnostic.source or diagnostic.object:
                 yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
         if len(same) > limit:
             yield f"  {style.frame('=')} and {plural(len(same) - limit, 'more location')}"
