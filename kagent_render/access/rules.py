@@ -506,7 +506,8 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
 def _describe_setting(pod: Pod, name: str, value: str) -> str:
     """Word a setting. Its value is shown only if it is short and cannot be a credential."""
     key = name.rpartition(" ")[2]
-    is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-\w", key)
+    # A short option may take a password, but what follows npx's `-y` is the package that runs.
+    is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-[^\Wy]", key)
     if is_plain and pod_template(pod.document) and not must_hide(key, value):
         return f"runs with {name} {format_command(value.split())}".strip()
     return f"has a new value for {name}"

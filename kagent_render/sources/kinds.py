@@ -396,7 +396,7 @@ class KustomizeSource(Source):
     @cached_property
     def _deferred(self) -> list[Candidate]:
         """The builds that this one deploys, if their files are known without building it."""
-        builds = self.context.finder.descend(self.candidate) if self.parent or not self.definition else []
+        builds = self.context.finder.descend(self.candidate) if self.parent else []
         for build in builds if len(builds) > 1 else ():
             plan = build.plan
             if plan.errors or plan.dropped or not plan.resources or any("${" in path for path in plan.inputs):
