@@ -66,6 +66,8 @@ class Entry(BaseModel, extra="forbid"):
 
     image: str
     """A regular expression for the end of its image's name, or for its npm or PyPI package."""
+    commands: tuple[str, ...] = ()
+    """The commands that start it in its own image."""
     host: str | None = None
     """Where its maker hosts it."""
     chart_service: str | None = None

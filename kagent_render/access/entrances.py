@@ -1,6 +1,6 @@
 """Read kagent's installation, and the ways in to a Service from outside the cluster.
 
-We do not evaluate policies. A guard is any setting that may keep callers out, and it is compared as a whole.
+We do not evaluate policies. A guard is any setting that may keep callers out, and `grants.py` compares it.
 """
 
 from __future__ import annotations
@@ -26,6 +26,10 @@ _GUARD_NAME: Final = re.compile(
     r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
+_ALLOWED_ADDRESSES: Final = re.compile(
+    r"loadBalancerSourceRanges"
+    r"|annotation .*/((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
+)
 _BYPASS: Final = re.compile(
     r"(?is)[^=]*(skip.auth|trusted.ip|satisfy|enable-global-auth|funnel).*|.*=internet-facing"
 )
@@ -238,10 +242,13 @@ def read_guards(
     for hop in hops:
         policies += environment.graph.list_guards(hop)
         for name, value, step in _list_settings(hop, environment):
-            if _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
-                # Each of a list of middlewares is a guard, whereas a longer list of addresses admits more.
+            shown = step._replace(text=f"{name} of {step.text}")
+            if _ALLOWED_ADDRESSES.fullmatch(name):
+                guards.add(Guard(name, shown, freeze(re.findall(r'[^\s,"\[\]]+', value))))
+            elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
+                # Each of a list of middlewares is a guard.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
-                    guards.add(Guard((name, part.strip()), step._replace(text=f"{name} of {step.text}")))
+                    guards.add(Guard((name, part.strip()), shown))
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.
     if environment.assumed.isdisjoint(hops):
@@ -262,7 +269,11 @@ def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
             yield from _list_features(policy, (*at, key))
         elif not _ROUTINE_FEATURE.fullmatch(key):
             step = Step(f"{key} of {policy.ref.kind} {policy.ref.name}", policy, (*at, key))
-            yield Guard((key, freeze([value, sections])), step)
+            is_istio = (policy.ref.group, key) == ("security.istio.io", "rules")
+            if is_istio and get_field(policy.value, "spec", "action") in (None, "ALLOW"):
+                yield Guard((key, freeze(sections)), step, freeze(value))
+            else:
+                yield Guard((key, freeze([value, sections])), step)
 
 
 def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
@@ -276,5 +287,8 @@ def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
             allow_lists.append(guard)
         else:
             yield guard
-    if allow_lists:
+    # Several lists may be at different hops, so only a single one can be shown to be shorter.
+    if len(allow_lists) == 1:
+        yield from allow_lists
+    elif allow_lists:
         yield Guard(frozenset(allow_lists), min((guard.step for guard in allow_lists), key=str))

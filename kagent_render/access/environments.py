@@ -75,6 +75,7 @@ class _Stack:
         objects: The objects that matter to agents.
         deployers: The names of its Flux and Argo CD objects.
         assumed: The objects that may not be deployed. They never displace those that are.
+        managers: The Flux or Argo CD sources that would deploy it, if a kustomization did not leave it out.
     """
 
     name: str
@@ -83,6 +84,7 @@ class _Stack:
     objects: dict[_Name, Document] = field(default_factory=dict)
     deployers: set[_Name] = field(default_factory=set)
     assumed: set[Document] = field(default_factory=set)
+    managers: set[Source] = field(default_factory=set)
 
     @property
     def is_loose(self) -> bool:
@@ -152,7 +154,7 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
     for source in inventory.sources:
         root, destination = _name_root(source.chain[0], find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
-        is_assumed = _is_left_out(source.chain[0], inventory, find_kustomization)
+        is_assumed, managers = _check_left_out(source.chain[0], inventory, find_kustomization)
         places = [name, *parent_paths(name)] if source.chain[0].is_plain else []
         group = next((place for place in places if place in directories), name)
         stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
@@ -160,6 +162,7 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
         stack.sources[source] = name
         if is_assumed:
             stack.assumed.update(source.objects)
+            stack.managers.update(managers)
             continue
         deployer = source.definition
         if deployer and deployer.ref.name and (source.matters or deployer.ref.kind == "Kustomization"):
@@ -214,25 +217,37 @@ def read_destination(source: Source) -> str:
     return destination
 
 
-def _is_left_out(root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]) -> bool:
-    """Return whether a kustomization beside a source, or up to two directories above, does not include it."""
+def _check_left_out(
+    root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]
+) -> tuple[bool, list[Source]]:
+    """Return whether a kustomization leaves a source out, and the sources that deploy that kustomization.
+
+    It must be beside the source, or up to two directories above.
+    """
     for depth, directory in enumerate(list(parent_paths(root.path))[:3]):
         neighbor = find_kustomization(directory)
         if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
             continue
-        if root.is_plain and depth == 0:
-            return True
-        # An overlay or an Application may be applied by hand, unless Flux or Argo CD manages its place.
+        managers = []
         for source in inventory.sources:
             if source.definition and source.chain[0] is not root and neighbor in source.inputs:
-                return root.path not in source.inputs
-    return False
+                managers.append(source)
+        if root.is_plain and depth == 0:
+            return True, managers
+        # An overlay or an Application may be applied by hand, unless Flux or Argo CD manages its place.
+        if managers:
+            return root.path not in managers[0].inputs, managers
+    return False, []
 
 
 def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Environment:
     """Combine stacks. If several define an object, the first one wins."""
     environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
+    sources = {source for stack in members for source in stack.sources}
     for stack in sorted(members, key=lambda member: bool(member.assumed) and not member.objects):
+        # What one cluster turns off must not seem to arrive in all the others.
+        if stack.managers and stack.managers.isdisjoint(sources):
+            continue
         environment.stacks |= stack.sources
         for source in stack.sources:
             for document in source.objects if source.is_built else ():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
@@ -83,6 +84,10 @@ def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
         # A server that was accepted while idle must not excuse the first agent that uses it.
         more = {NOT_IN_USE} if profile.is_unused else set()
         if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
+            # Turning an application off leaves its files behind. They cannot be applied without Flux's
+            # variables, so `ui.${DOMAIN}` is not a new host.
+            if not grant.tool_power and re.search(r"\$\{\w+\}", repr(grant.value)):
+                continue
             more.add(MAY_NOT_BE_DEPLOYED)
         yield replace(grant, assumptions=grant.assumptions | more) if more else grant
 

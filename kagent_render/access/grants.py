@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from functools import lru_cache
+from itertools import product
 
 from kagent_render.access.profiles import ToolPower
 from kagent_render.access.rbac import EVERYTHING, Permissions
@@ -59,14 +61,13 @@ class Baseline:
         held = self._by_value[grant.value]
         if grant in held or (grant.is_only_guards and not self._list_comparable(grant)):
             return None
-        # Adding a guard is safe. Changing one is not, since we do not evaluate what it lets through.
-        extents = [old.extent for old in self._list_comparable(grant) if old.guards <= grant.guards]
+        extents = [old.extent for old in self._list_comparable(grant) if not _subtract_guards(old, grant)]
         remainder = _subtract_extents(grant.extent, frozenset(extents))
         return replace(grant, extent=remainder) if remainder else None
 
     def list_lost_guards(self, grant: Grant) -> frozenset[Guard]:
         """Return the guards that an uncovered grant used to have. There are none if the grant is new."""
-        lost = [old.guards - grant.guards for old in self._list_comparable(grant)]
+        lost = [_subtract_guards(old, grant) for old in self._list_comparable(grant)]
         return min(lost, key=len, default=frozenset())
 
     def _list_comparable(self, grant: Grant) -> list[Grant]:
@@ -82,6 +83,30 @@ class Baseline:
             if old.scope == grant.scope or (grant.scope and fnmatchcase(grant.scope, old.scope)):
                 comparable.append(old)
         return comparable
+
+
+def _subtract_guards(old: Grant, new: Grant) -> frozenset[Guard]:
+    """Return the guards that were lost. We do not evaluate one, so any edit but a shorter list loses it."""
+    lost = set(old.guards - new.guards)
+    for before, after in product(tuple(lost), new.guards):
+        if before.value == after.value and _admits_no_more(
+            json.loads(before.admits), json.loads(after.admits)
+        ):
+            lost.discard(before)
+    return frozenset(lost)
+
+
+def _admits_no_more(old: object, new: object, key: str = "") -> bool:
+    """Compare allow lists. A request must match any one entry of a list, and all the fields of a mapping.
+
+    See https://istio.io/latest/docs/reference/config/security/authorization-policy/#Rule.
+    """
+    if isinstance(old, dict) and isinstance(new, dict):
+        return all(_admits_no_more(value, new.get(name), name) for name, value in old.items())
+    # An empty list admits everyone. A shorter list of exceptions or of conditions admits more.
+    if isinstance(old, list) and isinstance(new, list) and new and not key.startswith(("not", "when")):
+        return all(any(_admits_no_more(before, after) for before in old) for after in new)
+    return old == new
 
 
 @lru_cache(maxsize=4096)

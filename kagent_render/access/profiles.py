@@ -140,6 +140,7 @@ class Profile:
         runs_any_code: Whether it has a shell or an unknown program, which can use `hosts` in any way.
         services: The Services through which it can be called.
         is_unused: Whether it stands for a server that no agent uses.
+        registered: That server, if it is remote. Anyone can give it to a new agent in kagent's UI.
     """
 
     environment: Environment
@@ -160,6 +161,7 @@ class Profile:
     services: list[NamespacedName] = field(default_factory=list)
     gaps: list[Gap] = field(default_factory=list)
     is_unused: bool = False
+    registered: list[tuple[Server, Connection]] = field(default_factory=list)
 
     @property
     def servers(self) -> list[Server]:
@@ -281,13 +283,12 @@ class Profiler:
         """Return what kagent's controllers do with any server: run its Pod, or log in to list its tools."""
         stack = self.environment.stacks[self.environment.sources[server]]
         profile = Profile(self.environment, stack, ProjectSettings(), is_unused=True)
-        ref, step = server.ref, step_at(server, "spec")
-        namespace = ref.namespace or DEFAULT_NAMESPACE
-        if ref.kind == "MCPServer":
-            list(self._connect(profile, step_at(server, "kind"), {"name": ref.name}, namespace))
-        else:
-            url = str(get_field(server.value, "spec", "url"))
-            profile.hosts.append(read_connection(url, [(step, namespace)], self.environment))
+        ref, namespace = server.ref, server.ref.namespace or DEFAULT_NAMESPACE
+        list(self._connect(profile, step_at(server, "kind"), {"kind": ref.kind, "name": ref.name}, namespace))
+        # kagent does not run what is behind a URL, so that counts only once an agent uses it.
+        if ref.kind != "MCPServer":
+            hosts = [connection for _, connection in profile.bindings]
+            return replace(profile, documents={}, bindings=[], hosts=hosts, registered=profile.bindings)
         return profile
 
     def _add_shell(self, profile: Profile, shell: Tool, hosts: list[Connection], bound: list[Server]) -> None:

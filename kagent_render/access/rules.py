@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, ParamSpec, TypeVar, cast
 
+from kagent_render.access.catalog import load_catalog
 from kagent_render.access.entrances import list_entrances, read_guards, read_installation
 from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
@@ -217,6 +218,11 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
         for _, url, step in receivers:
             connection = Connection(url, namespace, step, tokens=[_CONVERSATIONS])
             yield from _send(connection, profile.environment) if url else ()
+        # Upgrades add and remove such switches, so only one that is turned on counts.
+        for name, value, step in installation.find("insecure"):
+            tls = [Guard("tls", step._replace(text=f"TLS for {name.removesuffix('insecure')}"))]
+            guards = frozenset(tls if value.lower() == "false" else ())
+            yield Grant(name, "kagent's controller", "", (step,), guards=guards, is_only_guards=True)
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):
@@ -381,8 +387,9 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
         yield from _list_pod_grants(pod, is_opaque=pod.document.ref.kind in ("AgentPlugin", "PlatformAgent"))
         if any(container.spec.get("image") for container in pod.containers):
             yield from _list_roles(pod.name, pod.accounts)
-    for server, connection in profile.bindings:
+    for server in profile.servers:
         yield from _list_server_grants(server, profile.environment)
+    for server, connection in (*profile.bindings, *profile.registered):
         # A query or a header can restrict a server, as `?read_only=true` and `X-MCP-Readonly` do.
         if server.gaps:
             url = server.address + "".join(re.findall(r"\?.*", server.url))
@@ -471,15 +478,14 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
             yield Grant(
                 ("image", holder, _name_repository(image)), holder, f"runs code from {image}", (step,)
             )
+        own_commands = load_catalog()[container.program.name].commands if container.program else ()
         for setting in pod.list_settings(container):
             # A command can replace any program. The catalog judges the other options of those that it knows.
-            is_command = (
-                setting.name in ("the command", "argument -c", "argument -m")
-                and setting.value != "/tool-server"
-            )
-            if is_command or (is_opaque and not container.program):
+            is_command = setting.name in ("the command", "argument -c", "argument -m")
+            if (is_command and setting.value not in own_commands) or (is_opaque and not container.program):
                 settings.append(setting)
-    yield from _list_setting_grants(pod, settings, is_opaque=is_opaque)
+    has_unknown_program = len(pod.programs) < len(pod.containers)
+    yield from _list_setting_grants(pod, settings, is_opaque=is_opaque and has_unknown_program)
     for name, value, step in (*_list_privileges(pod), *_list_cloud_roles(pod.document)):
         yield _own(pod.name, (name, value), f"has {name}", step)
     for account in pod.accounts:
@@ -802,8 +808,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
 
     It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
-    values for image tags, resources, scheduling, timeouts and logging do not, nor does turning off one of
-    kagent's bundled agents.
+    values for image tags, resources, replicas, scheduling, timeouts, logging, license keys and model names do
+    not, nor does turning off one of kagent's bundled agents.
     """
     # `sources/units.py` decides which parts of the content a digest covers.
     for gap in profile.gaps:

@@ -42,10 +42,14 @@ def _locate(document: Document, at: FieldPath) -> SourcePosition:
 
 @dataclass(frozen=True, slots=True)
 class Guard:
-    """Something that restricts a grant, such as a login. Only `value` is compared, and only `step` shown."""
+    """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
+
+    If it is a list of allowed addresses or callers, `admits` has that list as JSON.
+    """
 
     value: Hashable
     step: Step = field(compare=False)
+    admits: str = "null"
 
 
 def step_at(document: Document, *at: str | int) -> Step:

@@ -27,8 +27,8 @@ from kagent_render.sources.built import source_document, with_default_namespace
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.discovery import Services, Sources, discover_sources
 
-_FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
-"""Matches the dollar signs to escape for Flux. `${...}` marks an unresolved variable and is left alone."""
+_FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\w*\.\.\.\w*\}))")
+"""Matches the dollar signs to escape for Flux. `${NAME...}` is an unresolved variable and is left alone."""
 
 
 @dataclass(eq=False)

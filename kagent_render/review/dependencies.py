@@ -452,7 +452,7 @@ def _read_content(
         content["prompt"] = content.pop("data", None)
     if source and document.ref.kind == "Secret":
         content[_SECRET_DIGEST] = source.digest_secret(document)
-    # Unknown Flux variables all appear as `${...}`, so their messages tell them apart.
+    # The message of an unknown Flux variable says where its value comes from.
     if isinstance(document.locator, BuildOrigin):
         unresolved = [
             message for field, message in document.locator.unresolved if get_field(document.value, *field)

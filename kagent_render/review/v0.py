@@ -137,7 +137,7 @@ def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
 
 
 def _variable_facts(path: str, document: Document, parent: str = "") -> Iterator[Fact]:
-    """Yield a property for each unresolved Flux variable, since field values show them all as `${...}`."""
+    """Yield a property for each unresolved Flux variable, which says where its value comes from."""
     for problem in check_variables(document):
         yield Fact(
             topics.UNDEPLOYED,

@@ -427,7 +427,7 @@ def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Doc
 
 
 def _expose_unresolved(document: Document) -> Document:
-    """Replace the placeholders for unresolved Flux variables with `${...}`, and record the affected fields.
+    """Replace the markers of unresolved Flux variables with `${NAME...}`, and record the affected fields.
 
     The fields are reported as errors when the object is validated. `substitution.py` adds the placeholders.
     """

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 _SERVER_KINDS: Final = ("RemoteMCPServer", "MCPServer", "ToolServer")
 _CHART_SERVICE: Final = re.compile(r"(.*-)?kagent(-ui|-controller|-tools|-oauth2-proxy)?")
-_MAX_HOPS: Final = 6
+_LONG_CHAIN: Final = 6
 
 _Index = defaultdict[tuple[str, str], list[tuple[object, Document]]]
 """Maps a kind and a name to objects, each with the namespace in which it has that name."""
@@ -214,12 +214,15 @@ class ObjectGraph:
             for workload, _ in self.routes.trace_server(service).accounts_by_workload[:1]:
                 nearest += self.list_services(workload)
         chains: list[tuple[Document, ...]] = [(document,) for document in dict.fromkeys(nearest)]
+        seen = set(nearest)
         for chain in chains:
             yield chain
             ref = chain[-1].ref
             callers = self.find_mentions(ref.kind, ref.namespace, ref.name or "")
             for caller in (*callers, *self.list_services(chain[-1])):
-                if caller not in (*chain, *nearest) and len(chain) < _MAX_HOPS:
+                # Proxies that name each other form very many chains, so a long one visits only new objects.
+                if caller not in ((*chain, *nearest) if len(chain) < _LONG_CHAIN else seen):
+                    seen.add(caller)
                     chains.append((*chain, caller))
 
     def list_services(self, workload: Document) -> Iterator[Document]:

@@ -46,7 +46,7 @@ from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
-from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize, split_values
+from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize, read_set_flag, split_values
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -922,7 +922,7 @@ class HelmSource(Source):
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
             unit = [reference, None if is_credential else secrets]
             self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit])
-        installation = [release.name, release.namespace, release.flags, release.post_renderers]
+        installation = [release.name, release.namespace, release.post_renderers]
         # If the output is unknown or uncertain, a change to any of these changes the gap.
         everything = [
             release.chart,
@@ -944,7 +944,10 @@ class HelmSource(Source):
                 failure.diagnostics[0],
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
-                split_values(self._values, [chart, installation, None if is_complete else specs]),
+                split_values(
+                    [*self._values, *map(read_set_flag, release.flags)],
+                    [chart, installation, None if is_complete else specs],
+                ),
             )
             return
         self.is_built = True
@@ -962,7 +965,7 @@ class HelmSource(Source):
                 problem,
                 [dependency, options, values],
                 (path for path in inputs if "/templates/" not in f"/{path}"),
-                split_values(own, [chart, installation, shared]) if is_related else [],
+                split_values(own, [chart, installation, release.flags, shared]) if is_related else [],
             )
         self._add_cluster_gaps(everything, inputs)
 

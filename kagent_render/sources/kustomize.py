@@ -296,6 +296,11 @@ class _Scanner:
         if self._checkout.exists(path):
             self._plan.inputs.add(path)
             self._plan.resources.add(path)
+            # kustomize reads a file as objects, which need names. A Flux Kustomization has one.
+            is_listed = is_kustomization(path) and self._checkout.exists(self._plan.path)
+            if is_listed and not all(found.ref.name for found in self._checkout.documents(path)):
+                self.fail(at, "a kustomization file cannot be a resource", "list its directory instead")
+                self._include(at, posixpath.dirname(path), is_component=is_component)
             return True
         if (included := self._plan_directory(at, path)) is None:
             self._plan.missing_paths[self._plan.errors[-1]] = path

@@ -3,9 +3,9 @@
 Flux substitutes in the YAML text of each built object, so a value can become a number or a list. See
 https://fluxcd.io/flux/components/kustomize/kustomizations/#post-build-variable-substitution.
 
-An expression whose value is unknown is replaced with a *marker*: a placeholder word that encodes the error
-message. A marker can be passed on to another Kustomization as a variable. Its error is reported only if it
-ends up in an object that an agent uses.
+An expression whose value is unknown is replaced with a *marker*: a placeholder word that encodes the
+variable's name and the error message. A marker can be passed on to another Kustomization as a variable. Its
+error is reported only if it ends up in an object that an agent uses.
 """
 
 from __future__ import annotations
@@ -19,11 +19,12 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.objects import get_field
 
 MARKER_PREFIX: Final = "kagent-unresolved-"
 
-_MARKER: Final = re.compile(rf"{MARKER_PREFIX}((?:[0-9a-f]{{2}})+)x")
+_MARKER: Final = re.compile(rf"{MARKER_PREFIX}((?:[0-9a-f]{{2}})+)x(\w*)-([0-9a-f]*)x")
 _OPT_OUT: Final = "kustomize.toolkit.fluxcd.io/substitute"
 # An escaped dollar sign, or an expression that may have further expressions in its argument.
 _EXPRESSION: Final = re.compile(r"\$\$|\$\{((?:\$\{[^}]*+\}|[^}])*+)(\}?)")
@@ -95,16 +96,17 @@ class Variables:
         length, name, operator = parts.groups()
         value, default = self.values.get(name), _DEFAULT.fullmatch(operator)
         if value is None and self.unknown:
-            return _mark(
+            problem = (
                 f"the variable `{name}` may come from {self.unknown[-1]}, which is not in the repository"
             )
+            return _mark(problem, name, operator)
         if default and not length:
             return value or _EXPRESSION.sub(
                 lambda nested: nested[0] if nested[0] == "$$" else self._evaluate(nested), default[1]
             )
         if value is None:
             self.undefined.add(problem := f"the variable `{name}` is not defined")
-            return _mark(problem)
+            return _mark(problem, name)
         if length and not operator and MARKER_PREFIX not in value:
             return str(len(value.encode()))
         return (
@@ -130,7 +132,7 @@ def _apply_operator(name: str, value: str, operator: str) -> str:
             for n in sizes
         )
         return next((rest for cut, rest in parts if fnmatch.fnmatchcase(cut, match[2])), value)
-    return _mark(f"the operator after the variable `{name}` is not supported")
+    return _mark(f"the operator after the variable `{name}` is not supported", name, operator)
 
 
 def load_variables(
@@ -152,13 +154,13 @@ def load_variables(
         data = {**as_mapping(source.value.get("data")), **as_mapping(source.value.get("stringData"))}
         for key, value in data.items():
             if kind == "Secret" or str(value).startswith("ENC["):
-                variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}"))
+                variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}", key))
             else:
                 variables.define(key, value)
         variables.undeployed.update(() if is_deployed else data)
     for key, value in as_mapping(post_build.get("substitute")).items():
         variables.define(
-            key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string")
+            key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string", key)
         )
     return variables
 
@@ -182,16 +184,18 @@ def mark_emptied(before: Any, after: Any) -> Any:
     )
 
 
-def _mark(problem: str) -> str:
-    """Return a placeholder for an unresolved variable, with the error message hex-encoded to be YAML-safe."""
-    return f"{MARKER_PREFIX}{problem.encode().hex()}x"
+def _mark(problem: str, name: str = "", operator: str = "") -> str:
+    """Return a marker for an unresolved variable. Its message is hex-encoded, to be safe anywhere in YAML."""
+    # Another variable or another default can be another host, so the two must not look the same.
+    default = text_digest(operator)[-16:] if operator else ""
+    return f"{MARKER_PREFIX}{problem.encode().hex()}x{name}-{default}x"
 
 
 def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldPath = ()) -> Any:
-    """Replace each error marker in `value` with `${...}`, and add its field and message to `found`."""
+    """Replace each marker in `value` with `${NAME...}`, and add its field and message to `found`."""
     if isinstance(value, str):
         found.extend((path, problem) for problem in read_markers(value))
-        return _MARKER.sub("${...}", value)
+        return _MARKER.sub(r"${\2...\3}", value)
     if isinstance(value, list):
         return [take_unresolved(item, found, (*path, index)) for index, item in enumerate(value)]
     if isinstance(value, dict):
@@ -202,4 +206,4 @@ def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldP
 
 def read_markers(text: str) -> Iterator[str]:
     """Yield the error message of each unresolved-variable marker in a text."""
-    return (bytes.fromhex(digits).decode(errors="replace") for digits in _MARKER.findall(text))
+    return (bytes.fromhex(digits).decode(errors="replace") for digits, *_ in _MARKER.findall(text))

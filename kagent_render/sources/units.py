@@ -37,7 +37,7 @@ _MAX_DEPTH: Final = 50
 _TUNING: Final = re.compile(
     r"(?i)(global\.|(.*\.)?image\.)?tag|providers\.\w+\.(model|config\.options)"
     r"|(.*\.)?(resources\.(requests|limits)|replicas|replicaCount|\w*pullPolicy|nodeSelector|tolerations|affinity)"
-    r"|.*(timeout(_?seconds)?|keep_?alive|log[_.]?level)"
+    r"|.*(timeout(_?seconds)?|keep_?alive|license_?key|log[_.]?level)"
 )
 """Matches the paths of the Helm values that, by convention, set something for which no rule has a grant."""
 _BUNDLED: Final = {
@@ -120,6 +120,20 @@ def split_values(layers: Sequence[object], release: object = None) -> list[objec
     return units
 
 
+def read_set_flag(flag: str) -> object:
+    """Return the values that a simple `--set=a.b=c` sets. Any other flag of Helm is returned as it is."""
+    match = re.fullmatch(r"--set(-string)?=([\w.-]+)=([^,{\\]+)", flag)
+    if not match:
+        return flag
+    values: object = match[3]
+    # Only `--set` turns these words into booleans, or into a null that deletes a default.
+    if not match[1]:
+        values = {"true": True, "false": False, "null": None}.get(match[3].lower(), values)
+    for key in reversed(match[2].split(".")):
+        values = {key: values}
+    return values
+
+
 def without_tuning(values: object, switches: Sequence[str] = (), path: str = "") -> object:
     """Return Helm values without those that match `_TUNING`, and without the booleans at `switches`."""
     if isinstance(values, list) and path.lower().endswith("env."):
@@ -129,7 +143,7 @@ def without_tuning(values: object, switches: Sequence[str] = (), path: str = "")
     kept = {}
     for key, value in values.items():
         # A chart pastes values into YAML, so a quote, a line break or a template could add any field.
-        is_plain = all(re.fullmatch(r"[\w.:/@+\[\]-]*", text) for text in walk_strings(value))
+        is_plain = all(re.fullmatch(r"[\w.:/@+$=\[\]-]*", text) for text in walk_strings(value))
         if (_TUNING.fullmatch(f"{path}{key}") and is_plain) or (key, value) == ("resources", {}):
             continue
         if f"{path}{key}" in switches and isinstance(value, bool):

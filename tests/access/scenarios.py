@@ -5,6 +5,7 @@ None in place of a file leaves it out.
 """
 
 import re
+from itertools import pairwise
 from typing import Any
 
 from tests.access.objects import (
@@ -666,6 +667,55 @@ def ui_route(environment: str) -> Json:
     return {f"envs/{environment}/route.yaml": route()["route.yaml"]}
 
 
+def variable_host(expression: str) -> Json:
+    """Take the server's host from a Secret of Flux variables that is not in Git."""
+    variables = "postBuild: {substituteFrom: [{kind: Secret, name: settings}]}\n  path"
+    return rewritten(git_source(), path=variables) | hosted(f"https://${{{expression}}}/mcp")
+
+
+def parameters(**settings: str) -> Json:
+    """Install a chart that cannot be downloaded. `__` in a name stands for a dot, and `_` for a dash."""
+    listed = [
+        {"name": name.replace("__", ".").replace("_", "-"), "value": value}
+        for name, value in settings.items()
+    ]
+    chart = {"repoURL": "https://charts.invalid", "chart": "kagent", "targetRevision": "1.0.0"}
+    return argo(source=chart | {"helm": {"parameters": listed}})
+
+
+def switched_application(*resources: str) -> Json:
+    """Return two Flux clusters. Only dev has a route, with a variable, and an administrator's role."""
+    variables = "postBuild: {substitute: {DOMAIN: example.com}}\n  path"
+    clusters = rewritten(flux_clusters(dev="dev", prod="prod"), path=variables)
+    application = route(host="chat.${DOMAIN}")["route.yaml"] + "---\n" + to_yaml([ADMIN])
+    dev = {"envs/dev/ui.yaml": application, "envs/dev/kustomization.yaml": {"resources": [*BASE, *resources]}}
+    return dict.fromkeys(BASE) | environments(dev=VIEW, prod=VIEW) | clusters | dev if resources else dev
+
+
+def chain_of_aliases(length: int) -> Json:
+    names = ["kagent-ui", *(f"hop-{index}" for index in range(length))]
+    aliases = []
+    for target, name in pairwise(names):
+        spec = {"type": "ExternalName", "externalName": f"{target}.kagent.svc.cluster.local"}
+        aliases.append(manifest("Service", f"kagent/{name}", spec=spec))
+    return files(aliases=aliases)
+
+
+def mesh_rules(*rules: Json, action: str = "ALLOW", name: str = "callers") -> Json:
+    return custom(
+        "AuthorizationPolicy", f"ops/{name}", "security.istio.io/v1", action=action, rules=list(rules)
+    )
+
+
+def callers(*names: str, key: str = "principals") -> Json:
+    return {"from": [{"source": {key: list(names)}}]}
+
+
+def conditions(*keys: str) -> Json:
+    return {"when": [{"key": key, "values": ["yes"]} for key in keys]}
+
+
+IDLE_REMOTE = files(idle=remote("home", "https://home.example.com/mcp"))
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -896,6 +946,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "controller's TLS turned off": (
+            controller(GATEWAY_INSECURE="false"),
+            controller(GATEWAY_INSECURE="true"),
+        ),
         "another Secret": ({}, files(model=model(apiKeySecret="other"))),
         "another key": ({}, files(model=model(apiKeySecretKey="other"))),
         "another provider": ({}, files(model=model(provider="Anthropic"))),
@@ -1097,6 +1151,13 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
+        "remote server registered with kagent": (controller(), IDLE_REMOTE),
+        "host from another Flux variable": (variable_host("DB"), variable_host("OTHER")),
+        "another default of a Flux variable": (
+            variable_host("DB:=a.example"),
+            variable_host("DB:=b.example"),
+        ),
+        "command of another program of the catalog": ({}, pod(command=["/app/mcp-grafana"])),
         "image repository": (unknown(), pod(image="example.net/orders:1")),
         "command of a known server": ({}, pod(command=["/bin/sh"])),
         "server that the controller runs": (controller(), UNUSED_SERVERS),
@@ -1324,6 +1385,40 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "one more allowed caller": (mesh_rules(callers("a")), mesh_rules(callers("a", "b"))),
+        "one more allow rule": (mesh_rules(callers("a")), mesh_rules(callers("a"), {})),
+        "allow rule without its condition": (
+            mesh_rules(callers("a") | conditions("x")),
+            mesh_rules(callers("a")),
+        ),
+        "empty list of callers": (mesh_rules(callers("a")), mesh_rules(callers())),
+        "fewer conditions": (mesh_rules(conditions("x", "y")), mesh_rules(conditions("x"))),
+        "fewer excepted callers": (
+            mesh_rules(callers("a", "b", key="notPrincipals")),
+            mesh_rules(callers("a", key="notPrincipals")),
+        ),
+        "fewer denied callers": (
+            mesh_rules(callers("a", "b"), action="DENY"),
+            mesh_rules(callers("a"), action="DENY"),
+        ),
+        "second mesh policy": (mesh_rules(callers("a")), mesh_rules(callers("b"), name="more")),
+        "one more allowed address": (
+            ingress(whitelist_source_range="10.0.0.1"),
+            ingress(whitelist_source_range="10.0.0.2, 10.0.0.1"),
+        ),
+        "fewer denied addresses": (
+            ingress(denylist_source_range="10.0.0.1,10.0.0.2"),
+            ingress(denylist_source_range="10.0.0.1"),
+        ),
+        "addresses under another annotation": (
+            ingress(whitelist_source_range="10.0.0.1"),
+            ingress(inbound_cidrs="10.0.0.1"),
+        ),
+        "route through many hops": (chain_of_aliases(9), route("kagent/hop-8")),
+        "application turned on": (
+            switched_application("ui.yaml") | switched_application(),
+            {"envs/dev/kustomization.yaml": {"resources": [*BASE, "ui.yaml"]}},
+        ),
         "route to the UI": ({}, route()),
         "the chart's route": ({}, files(route=manifest("HTTPRoute", "kagent/kagent-ui", GATEWAY, spec={}))),
         "route to the API": (controller(), route("kagent/kagent-controller")),
@@ -1546,6 +1641,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "unread": {
+        "parameter of an unread chart": (parameters(registry="a"), parameters(registry="b")),
+        "agent turned on by a parameter": (
+            parameters(k8s_agent__enabled="false"),
+            parameters(k8s_agent__enabled="true"),
+        ),
         "bundled agent turned on": values("k8s-agent: {enabled: false}", "k8s-agent: {enabled: true}"),
         "bundled agent left to its default": values("agents: {k8s-agent: {enabled: false}}", ""),
         "bundled agent that may have been off": values("", "k8s-agent: {enabled: true}"),
@@ -1597,6 +1697,12 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "one more allowed caller",
+    "one more allow rule",
+    "allow rule without its condition",
+    "one more allowed address",
+    "controller's TLS turned off",
+    "agent turned on by a parameter",
     "bundled agent turned on",
     "bundled agent left to its default",
     "first use of an idle server",
@@ -1621,6 +1727,18 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "remote server left without its agent": (controller() | hosted(), files(agent=agent())),
+    "edit behind an idle remote server": (
+        controller() | unknown() | files(agent=agent()),
+        unknown(args=["-x"]),
+    ),
+    "application turned off in one cluster": (switched_application("ui.yaml"), switched_application()),
+    "image tag and license in parameters": (
+        parameters(image__tag="1", licenseKey="$KEY"),
+        parameters(image__tag="2", licenseKey="none"),
+    ),
+    "own command of a known server": (pod(command=["tools"]), pod(command=["/tool-server"])),
+    "new switch of the controller": (controller(), controller(OTEL_EXPORTER_OTLP_INSECURE="true")),
     "approved tool": (files(roles=ADMIN), tools("k8s_get_resources shell", "shell")),
     "harmless new agent": ({}, files(new=agent(uses("k8s_get_events"), name="new"))),
     "renamed agent": (files(roles=ADMIN), files(agent=agent(uses("k8s_get_resources"), name="new"))),

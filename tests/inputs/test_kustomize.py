@@ -176,6 +176,7 @@ def test_hostile_overlay_is_rejected_before_any_program_starts(
         overlay(resources=["../base", "."]),
         overlay(resources=["../base", "missing.yaml"]),
         overlay(resources=["../link"]),
+        overlay(resources=["../base/kustomization.yaml"]),
         overlay(configMapGenerator=[{"name": "a", "files": ["../passwd"]}]),
         overlay(patches=[patch("missing/field", 1)]),
         overlay(secretGenerator=[{"name": "a", "literals": ["a=hunter2", "hunter2"]}]),
