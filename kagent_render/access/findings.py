@@ -223,6 +223,8 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[
         message, detail = _write_sentences(cause, gains, dropped), str(cause)
     position = cause.position or SourcePosition("", 1, 1)
     agents = {f"{gain.profile.namespace}/{gain.profile.name}" for gain in gains if gain.profile.document}
+    for gain in gains:
+        agents.update(gap.agent for gap in gain.profile.gaps if gap.agent and gain.grant.value in gap.grants)
     message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
     environment = gains[0].profile.environment.name
     return Finding(rule, message, detail, tuple(sorted(agents)), environment, position.path, position.line)
@@ -231,22 +233,39 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[
 def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Grant]) -> str:
     """Write a sentence for each subject. `dropped` has the grants that only the base has."""
     texts: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    has_agents = any(gain.profile.document for gain in gains)
     for _, grant, lost in gains:
         text = grant.text
         if lost:
             names = format_names(sorted({guard.step.text for guard in lost}))
-            text = f"{text}, but {names} changed or was removed" if text else f"changed or lost {names}"
-        texts[grant.subject][text] = None
-    sentences, said = [], {gain.grant.text for gain in gains}
+            if not text:
+                text = f"changed or lost {names}"
+            elif grant.is_per_agent or any(lost & old.guards for old in dropped):
+                text = f"{text}, but {names} changed or was removed"
+            else:  # The guarded way is still there, so this is a second one.
+                text = f"{text}, now also by way of {cause.text}, without {names}"
+        # Without a subject, a sentence is about the agent, if there is one.
+        texts[grant.subject or ("" if has_agents else cause.text)][text] = None
+    subjects: defaultdict[str, list[str]] = defaultdict(list)
+    said = {gain.grant.text for gain in gains}
     for subject, parts in texts.items():
         # A reviewer judges a new host differently if it replaces another.
         before = {old.text for old in dropped if subject and old.subject == subject} - {""}
         suffix = ""
         if before - said:
             suffix = f" (before: {format_names(sorted(before - said))})"
+        elif (
+            before
+            and has_agents
+            and all(NOT_IN_USE in old.assumptions for old in dropped if old.subject == subject)
+        ):
+            suffix = " (no agent used it before)"
         elif before >= parts.keys() and cause.document:
             suffix = f" ({cause.text} changed)"
-        sentences.append(f"{subject} {format_names(parts)}{suffix}".strip())
+        subjects[format_names(parts) + suffix].append(subject)
+    sentences = []
+    for predicate, alike in subjects.items():
+        sentences.append(f"{'each of ' if alike[1:] else ''}{format_names(alike)} {predicate}".strip())
     if all(gain.profile.is_unused for gain in gains):
         sentences.append(NOT_IN_USE)
     elif all(gain.grant.assumptions for gain in gains):

@@ -6,13 +6,13 @@ schemas, fails both gates until somebody has decided what it means and listed it
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, Final
 
 import yaml
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.manifests.objects import is_foreign_agent
 from kagent_render.manifests.shape import FieldShape, get_shape
@@ -87,6 +87,22 @@ def read_unknown_fields(document: Document) -> dict[str, Any]:
     """Return `{"spec": ...}` with only the unknown fields of an object, or `{}` if it has none."""
     spec = _subtract(document.value.get("spec"), _list_modeled(document.ref.api_version, document.ref.kind))
     return {"spec": spec} if spec else {}
+
+
+def name_unknown_fields(document: Document, key: str) -> list[str]:
+    """Return the paths of the unknown fields in `spec.KEY`, such as `spec.declarative.tools.builtin`."""
+
+    def walk(value: Any, modeled: Mapping[str, Any], path: str) -> Iterator[str]:
+        for item in value if isinstance(value, list) else [value]:
+            for name, part in as_mapping(_subtract(item, modeled)).items():
+                yield from (
+                    walk(part, modeled[name], f"{path}.{name}") if name in modeled else [f"{path}.{name}"]
+                )
+
+    table = _list_modeled(document.ref.api_version, document.ref.kind) or {}
+    return sorted(walk({key: as_mapping(document.value.get("spec")).get(key)}, table, "spec")) or [
+        f"spec.{key}"
+    ]
 
 
 @cache

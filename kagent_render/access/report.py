@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import pairwise, takewhile
@@ -32,6 +33,27 @@ _ORDER: Final = {ability: index for index, ability in enumerate(Ability)}
 _READS: Final = ("get", "list", "watch")
 _MAX_NAMES: Final = 4
 _BASES: Final = ("direct", "indirect", "assumed")
+_TOOL_VERBS: Final = (
+    "exec execute run shell bash command delete remove destroy drop kill uninstall merge",
+    "apply create update patch write set add put send push sync install upgrade restart reboot block enable "
+    "disable turn scale start stop",
+)
+"""Words that suggest what a tool does, the most dangerous first. They only decide the order of names."""
+
+
+def format_tools(names: Iterable[str]) -> str:
+    """Join the few tool names that sound most dangerous, and count the rest."""
+    return format_names([name.replace(ANY, "any tool") for name in sorted(names, key=rank_tool_name)])
+
+
+def rank_tool_name(name: str) -> tuple[bool, ...]:
+    """Return a key that sorts `deleteUser` before `add_user`, and both before `get_run`."""
+    words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+", name)}
+    return (
+        name != ANY,
+        not words.isdisjoint(_READS),
+        *(words.isdisjoint(verbs.split()) for verbs in _TOOL_VERBS),
+    )
 
 
 def format_names(names: Collection[str]) -> str:
@@ -116,7 +138,7 @@ def format_phrase(ways: Sequence[ToolPower]) -> str:
         f"{words} {format_scope(_list_namespaces(group))}".strip() for words, group in by_qualifier.items()
     ]
     if power.ability in (Ability.WRITE, Ability.UNKNOWN) and (tools := _list_tools(ways)):
-        scopes.append(f"({format_names([name.replace(ANY, 'any tool') for name in tools])})")
+        scopes.append(f"({format_tools(tools)})")
         return " ".join(filter(None, [_PHRASES[power.ability], *scopes]))
     return f"{_PHRASES[power.ability]} {' and '.join(filter(None, scopes))}".strip()
 
@@ -124,7 +146,7 @@ def format_phrase(ways: Sequence[ToolPower]) -> str:
 def format_path(ways: Sequence[ToolPower]) -> str:
     """Describe one group of `group_by_path`, from the tools to the role, with files and lines."""
     tool, power = ways[0]
-    names = format_names(["any tool" if name == ANY else name for name in _list_tools(ways)])
+    names = format_tools(_list_tools(ways))
     steps = [
         tool.member and f"sub-agent {tool.member}",
         f"{names} of {tool.origin}" if tool.server else tool.origin,
@@ -204,7 +226,7 @@ def describe_paths(profile: Profile) -> dict[tuple[str, ...], list[str]]:
             shared = [*power.via[:1], *takewhile(lambda step: step.document, power.via[1:])]
             steps = [tool.member and f"sub-agent {tool.member}", *map(str, [tool.origin, *shared])]
             steps += (f"assumed: {assumption}" for assumption in sorted(power.assumptions))
-            tools = format_names([name.replace(ANY, "any tool") for name in _list_tools(ways)])
+            tools = format_tools(_list_tools(ways))
             means = " → ".join(filter(None, [tools, *map(str, power.via[len(shared) :])]))
             ability = f"{power.ability}{' with approval' if tool.needs_approval else ''}"
             paths.setdefault(tuple(filter(None, steps)), []).append(f"{ability}: {means}".removesuffix(": "))

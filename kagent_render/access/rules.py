@@ -18,7 +18,7 @@ from kagent_render.access.entrances import list_entrances, read_guards, read_ins
 from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
-from kagent_render.access.known_fields import read_unknown_fields
+from kagent_render.access.known_fields import name_unknown_fields, read_unknown_fields
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
@@ -825,8 +825,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
 def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
     unknown = read_unknown_fields(v0.as_v1alpha2(document)) if is_input(document) else document.value
     for key, value in as_mapping(unknown.get("spec")).items():
-        step, inner = step_at(document, "spec", key), format_names(as_mapping(value))
-        text = f"has a setting whose effect is unknown in spec.{key} {inner and f'({inner})'}".strip()
+        step, fields = step_at(document, "spec", key), name_unknown_fields(v0.as_v1alpha2(document), key)
+        text = f"has a setting whose effect is unknown in {format_names(fields)}"
         # An agent keeps its own grants when it is renamed.
         name = None if is_agent(document) else document.ref.name
         setting = document.ref.kind, namespace, name, key, freeze(value)

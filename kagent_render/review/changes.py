@@ -32,6 +32,8 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 
 REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
 HIDDEN_TEXT_NOTE: Final = "the new text has invisible characters, which a model can read"
+NEW_VALUES_NOTE: Final = "its values were edited or encrypted again"
+NEWLY_USED_NOTE: Final = "not edited, but now in use"
 HIDDEN_CHANGE_NOTE: Final = "the change is in a redacted or truncated part of the value"
 UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so its digest in the lock is unverified"
 CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files are not cached or vendored"

@@ -20,7 +20,14 @@ from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY, is_external
 from kagent_render.manifests.objects import get_field, is_input
 from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, Patch, unconfirmed
+from kagent_render.review.changes import (
+    NEW_VALUES_NOTE,
+    NEWLY_USED_NOTE,
+    Change,
+    ChangeKind,
+    Patch,
+    unconfirmed,
+)
 from kagent_render.review.entrypoints import find_new_place
 from kagent_render.review.facts import REDACTED, Fact
 from kagent_render.review.fields import FieldChange, combine, compare_objects, yaml_diff
@@ -206,7 +213,14 @@ class Dependencies:
                 changes.append(find_new_place(self._head, [earlier.source], [copy.source], [copy.source]))
                 if copy.source.is_plain and not earlier.source.is_plain:  # Its kustomization dropped it.
                     changes.append(_describe_removal(copy.document))
-            changes.append(describe_edit(copy.document, content(earlier) if earlier else None, content(copy)))
+            change = describe_edit(copy.document, content(earlier) if earlier else None, content(copy))
+            # A new route brings the policies of its gateway with it, which the author did not write.
+            if change and not earlier:
+                ref = copy.document.ref
+                twins = self._base.inventory.graph.find(ref.kind, ref.namespace, ref.name or "")
+                if any(twin.value == copy.document.value for twin in twins):
+                    change = replace(change, note=NEWLY_USED_NOTE)
+            changes.append(change)
         for copy in left:
             # If its source no longer builds, the object may remain. That source is reported as not reviewed.
             if not self._head.has_failed(copy.source):
@@ -407,7 +421,7 @@ def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str,
         kind,
         combine(field.effect for field in fields),
         patches=(Patch("", kind, lines),) if lines else (),
-        note="its values were edited or encrypted again" if old and has_new_values else "",
+        note=NEW_VALUES_NOTE if old and has_new_values else "",
         detail=_name_fields(fields),
     )
 

@@ -181,7 +181,7 @@ def list_output_gaps(
         for owner, subject in ((None, project.root_subject), *project.subjects.items()):
             if not subject.is_current:
                 message = subject.description or STATE_DESCRIPTIONS[subject.state]
-                yield _make_gap(path, message, [[str(owner), subject.state, subject.revision]])
+                yield _make_gap(path, message, [[str(owner), subject.state, subject.revision]], owner)
         if (compilation := project.compilation) is None:
             continue
         # Later reviews skip an excluded file, although it may still be deployed.
@@ -208,9 +208,10 @@ def list_abandoned_output(view: RepositoryView) -> Iterator[Gap]:
             yield _make_gap(path, "no project renders to this directory", [inventory.checkout.peek(path)])
 
 
-def _make_gap(path: str, message: str, units: Iterable[object]) -> Gap:
+def _make_gap(path: str, message: str, units: Iterable[object], owner: Owner | None = None) -> Gap:
     grants = digest_units([path, unit] for unit in units)
-    return Gap(path, Reason.OUTPUT_DRIFT, message, "", frozenset(), None, grants=grants)
+    agent = f"{owner.namespace}/{str(owner).rpartition('/')[2]}" if owner else ""
+    return Gap(path, Reason.OUTPUT_DRIFT, message, "", frozenset(), None, grants=grants, agent=agent)
 
 
 def _list_unexplained(files: DeployedFiles, compilation: Compilation) -> list[str]:

@@ -41,7 +41,6 @@ from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import Reader, Subdirectory
 from kagent_render.compiler.output.layout import Owner
@@ -79,6 +78,7 @@ from kagent_render.review.model import (
     SubjectType,
     compare_subject,
 )
+from kagent_render.review.overview import add_overview
 from kagent_render.review.refusals import add_warnings, find_new_warnings
 from kagent_render.review.renames import find_renamed_objects, renamed
 from kagent_render.review.sides import AgentVersion, Match, Side, match_agents
@@ -339,7 +339,7 @@ class _ReviewBuilder:
             self._add_agent(*match, place, names)
         self._add_stray_output()
         self._subjects += find_sourceless_roots(head.files)
-        return Review(
+        review = Review(
             base.ref,
             head.ref,
             tuple(self._subjects),
@@ -351,26 +351,8 @@ class _ReviewBuilder:
             len({gap.path for gap in head.view.gaps}),
             tuple(self._access.findings),
             len(head.access),
-            tuple(dict.fromkeys(self._list_causes())),
         )
-
-    def _list_causes(self) -> Iterator[str]:
-        for label, new in self._head.charts.items():
-            versions = [chart.version or "latest" for chart in (self._base.charts.get(label, new), new)]
-            if versions[0] != versions[1]:
-                yield f"chart {new.name} {' → '.join(versions)}"
-        for side, other, text in (
-            (self._base, self._head, "no longer builds"),
-            (self._head, self._base, "did not build before, so what it deploys counts as new"),
-        ):
-            built = [source for source in side.inventory.sources if source.matters and source.is_built]
-            if labels := [
-                source.label for source in built if other.has_failed(source) and not side.has_failed(source)
-            ]:
-                yield f"{format_list(labels, 2)} {text}"
-        # A chart that was not built may install it too.
-        if bool(self._base.installation) != bool(self._head.installation) and not self._unreviewed:
-            yield "kagent is now installed" if self._head.installation else "kagent is no longer installed"
+        return add_overview(review, base, head)
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         """Compare a project's settings, output and tests. One of its two versions may be missing."""

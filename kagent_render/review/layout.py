@@ -1,4 +1,4 @@
-"""Arrange a review for a person: consequences first, then what the author changed.
+"""Arrange a review for a person: the edit in one line, its consequences, and then the details.
 
 The text, Markdown and HTML formats all print these blocks. A line that several agents share is shown once.
 """
@@ -6,7 +6,7 @@ The text, Markdown and HTML formats all print these blocks. A line that several 
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -14,7 +14,7 @@ from typing import Final
 
 from kagent_render.access.findings import Finding
 from kagent_render.common.diagnostics.wording import format_list
-from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.changes import NEW_VALUES_NOTE, ChangeKind, Patch
 from kagent_render.review.model import (
     BASE,
     INSTALLATION,
@@ -25,14 +25,15 @@ from kagent_render.review.model import (
     SubjectType,
     format_unchanged,
 )
-from kagent_render.review.summary import summarize_diff
+from kagent_render.review.summary import summarize_files
 from kagent_render.review.topics import Effect
-from kagent_render.review.wording import FAILURE, RISK, WARNING, Line, describe_changes
+from kagent_render.review.wording import FAILURE, RISK, SIGNS, WARNING, Line, describe_changes
 
 _MAX_CARDS: Final = 2
 """With more new agents than this, as when a chart is installed, each gets one line."""
 _MAX_DETAILED_FINDINGS: Final = 2
 _FIRST_RULES: Final = ("ability", "exposure")
+_LAST_RULES: Final = ("source", "unread")
 _MAX_NAMES: Final = 3
 _MAX_REMOVED: Final = 50
 
@@ -54,6 +55,7 @@ class Block:
         return (
             RISK not in marks,
             FAILURE not in marks,
+            all(line.is_routine for line in self.lines),
             Effect.WIDENS not in effects,
             Effect.NARROWS not in effects,
         )
@@ -102,19 +104,27 @@ def build_blocks(review: Review) -> list[Block]:
         )
     if review.unreviewed:
         blocks.append(
-            Block("Not reviewed", sorted(_describe_unreviewed(review), key=lambda line: line.mark != RISK))
+            Block(
+                "Not reviewed",
+                sorted(_describe_unreviewed(review), key=lambda line: (line.mark != RISK, line.is_routine)),
+            )
         )
-    # Findings come first. The agents' other lines may continue the last block.
-    findings = list(_describe_findings(review))
+    if review.unused:
+        blocks.append(
+            Block("Used by no known agent", [Line(SIGNS[kind], text) for kind, text in review.unused])
+        )
     blocks.sort(key=lambda block: block.rank)
-    if findings and blocks and findings[-1].title == blocks[0].title.removesuffix(", a new agent"):
-        blocks[0] = replace(blocks[0], lines=[*findings.pop().lines, *blocks[0].lines])
-    causes = [Block("", [Line("~", "; ".join(review.causes))])] if review.causes else []
-    return causes + findings + blocks
+    findings, paths = _describe_findings(review)
+    # The agents' other lines may continue their findings.
+    if findings.lines and blocks and findings.title == blocks[0].title.removesuffix(", a new agent"):
+        findings = Block(blocks[0].title, [*findings.lines, *blocks.pop(0).lines])
+    causes = [Line("~", "; ".join(review.causes))] if review.causes else []
+    top = [Block("", causes), findings] if findings.title else [Block("", [*causes, *findings.lines])]
+    return [block for block in (*top, *blocks, paths) if block.lines]
 
 
-def _describe_findings(review: Review) -> Iterator[Block]:
-    """Yield one block with all findings, if there are any, so that they stay at the top."""
+def _describe_findings(review: Review) -> tuple[Block, Block]:
+    """Return a block with all findings, and one with the paths that do not fit there. Both may be empty."""
     unreviewed: set[str] = set()
     for file in review.unreviewed:
         unreviewed.update((file.path, file.origin))
@@ -125,11 +135,12 @@ def _describe_findings(review: Review) -> Iterator[Block]:
             alike[f"{finding.message} [{finding.rule}]"].append(finding)
     everyone, everywhere = _list_affected(chain.from_iterable(alike.values()), review)
     # With many findings, a heading and the paths would push some of them out of sight.
-    is_long = len(alike) > _MAX_DETAILED_FINDINGS
-    if is_long:
+    is_long = len(alike) + bool(review.causes) > _MAX_DETAILED_FINDINGS
+    if is_long or not everyone:
         everyone, everywhere = [], ""
     lines, paths = [], []
-    for message, findings in sorted(alike.items(), key=lambda item: item[1][0].rule not in _FIRST_RULES):
+    for message in _sort_messages(alike):
+        findings = alike[message]
         first, (agents, place) = findings[0], _list_affected(findings, review)
         text, detail = message, first.detail
         # Only an ability has a path. Any other finding needs just its position.
@@ -145,10 +156,18 @@ def _describe_findings(review: Review) -> Iterator[Block]:
         if agents and agents != everyone:
             text = f"{format_list(agents, 1)}: {text}"
         lines.append(Line(RISK, text, Effect.WIDENS, detail=detail, is_consequence=True))
-    if lines:
-        yield Block(f"{format_list(everyone, _MAX_NAMES)} {everywhere}".strip(), lines)
-    if paths:
-        yield Block("Paths to these abilities", paths)
+    title = f"{format_list(everyone, _MAX_NAMES)} {everywhere}".strip()
+    return Block(title, lines), Block("Paths to these abilities", paths)
+
+
+def _sort_messages(alike: dict[str, list[Finding]]) -> list[str]:
+    """Put the widest finding of each rule first, so that five abilities cannot bury a new route."""
+    ranks, seen = {}, Counter[str]()
+    for message, (first, *_) in sorted(alike.items(), key=lambda item: -len(item[1][0].agents)):
+        is_late = seen[first.rule] > 0 or first.rule in _LAST_RULES
+        ranks[message] = is_late, first.rule not in _FIRST_RULES
+        seen[first.rule] += 1
+    return sorted(alike, key=ranks.__getitem__)
 
 
 def _list_affected(findings: Iterable[Finding], review: Review) -> tuple[list[str], str]:
@@ -173,7 +192,7 @@ def format_title(subject: Subject) -> str:
 def format_footer(review: Review) -> str:
     """Say what was compared, and how many agents have no block."""
     parts = [f"{review.base} → {review.head}"]
-    if review.differs and (unchanged := format_unchanged(review)):
+    if (review.differs or review.unused) and (unchanged := format_unchanged(review)):
         parts.append(unchanged)
     if review.base.lacks_merge_base:
         parts.append("no merge base was found, so the base is the branch's tip; run `git fetch --unshallow`")
@@ -210,22 +229,27 @@ def _describe_unreviewed(review: Review) -> Iterator[Line]:
     by_cause: defaultdict[tuple[str, str], list[Patch]] = defaultdict(list)
     risky = {finding.file for finding in review.findings}
     risky.update([file.path for file in review.unreviewed if file.origin in risky])
-    for file in sorted(review.unreviewed, key=lambda file: file.path not in risky):
+    for file in sorted(review.unreviewed, key=lambda file: (file.path not in risky, not file.patch.lines)):
         by_cause[f"{file.message} [{file.reason.value}]", file.remedy].append(
             replace(file.patch, path=file.path)
         )
     for (cause, remedy), patches in by_cause.items():
         names, first = format_list((patch.path for patch in patches), _MAX_NAMES), patches[0]
-        edit = "deleted" if first.kind is ChangeKind.REMOVED else summarize_diff(first.lines).text
-        shown = patches if patches[1:] else [replace(first, path="")]
-        mark, detail = RISK if first.path in risky else WARNING, " · ".join(filter(None, [edit, remedy]))
-        yield Line(mark, f"{names}: {cause}", Effect.WIDENS, tuple(shown), detail)
+        edit = summarize_files(patches)
+        # The summary already has the note of a single file without a diff.
+        shown = patches if patches[1:] else [replace(first, path="")] * bool(first.lines)
+        mark = RISK if first.path in risky else WARNING
+        text, detail = f"{names}: {edit or cause}", " · ".join(filter(None, [edit and cause, remedy]))
+        is_routine = all(patch.note == NEW_VALUES_NOTE for patch in patches)
+        yield Line(mark, text, Effect.WIDENS, tuple(shown), detail, is_routine=is_routine)
 
 
 def _name_paths(lines: Sequence[Line]) -> list[Line]:
     """Put consequences first and warnings last, and say which sub-agent or plugin each line is about."""
     named = []
-    for line in sorted(lines, key=lambda line: (not line.is_consequence, line.mark == WARNING)):
+    for line in sorted(
+        lines, key=lambda line: (not line.is_consequence, line.mark == WARNING, line.is_routine)
+    ):
         is_named = not line.path or line.text.endswith(f" {line.path}")
         named.append(line if is_named else replace(line, text=f"{line.path}: {line.text}"))
     return named

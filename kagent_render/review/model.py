@@ -395,7 +395,8 @@ class Review:
         unread: How many files that may affect agents could not be read, whether or not they changed.
         findings: What the head allows and the base does not. Each fails both gates.
         environments: How many environments the head has.
-        causes: What happened to the sources, such as the upgrade of a chart. It may explain all the rest.
+        causes: What the edit does, such as upgrading a chart. It may explain all the rest.
+        unused: The edits of models and servers that no agent uses. They affect no gate.
         explains_widening: Whether the text says what fails `--fail-on widening`. That includes any edit
             without a rule, so the word would mislead a reader who does not use that gate.
     """
@@ -412,6 +413,7 @@ class Review:
     findings: tuple[Finding, ...] = ()
     environments: int = 1
     causes: tuple[str, ...] = ()
+    unused: tuple[tuple[ChangeKind, str], ...] = ()
     explains_widening: bool = False
 
     @property
@@ -464,6 +466,7 @@ def format_verdict(review: Review) -> str:
     counts["failing"] = sum(case.status == "fails" for case in review.tests)
     counts["not rerun"] = sum(case.status == "not rerun" for case in review.tests)
     counts["unreviewed"] = len(review.unreviewed)
+    counts["unused"] = 0 if review.subjects else len(review.unused)
     counts["refused"] = sum(subject.is_refused for subject in review.subjects)
     parts = [forms[counts[key] > 1].format(counts[key]) for key, forms in _HEADLINES.items() if counts[key]]
     if review.findings:
@@ -472,9 +475,9 @@ def format_verdict(review: Review) -> str:
         rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
-    elif not review.subjects and not review.unreviewed:
+    elif not review.subjects and not review.unreviewed and not review.unused:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
-    elif review.widens and not review.head_errors and not review.is_alarming:
+    elif (review.widens or counts["unused"]) and not review.head_errors and not review.is_alarming:
         parts.insert(0, "No risk found")
     return " · ".join(parts)
 
@@ -497,6 +500,7 @@ _HEADLINES: Final = {
     "removed": ("1 agent removed", "{} agents removed"),
     "neutral": ("1 agent changes, with the same access", "{} agents change, with the same access"),
     "project": ("1 project's settings change", "{} projects' settings change"),
+    "unused": ("1 unused model or server changes", "{} unused models or servers change"),
     "not rerun": ("1 test not rerun", "{} tests not rerun"),
 }
 """The parts of the verdict in order, in the singular and the plural."""

@@ -9,10 +9,38 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.review.changes import ChangeKind, Patch
+
 _MAX_ITEMS: Final = 4
 _MAX_VALUE_CHARS: Final = 100
 _SETTING: Final = re.compile(r"""([\w./"-]+)(?::(?: +|$)| += +)(.*)""")
 """Matches a key and its value in YAML, JSON or Terraform."""
+_NOTABLE: Final = re.compile(
+    r"(?i)url|host|endpoint|secret|image|(model|provider|default|cmd|command|args)$|auth|tls|rbac|ingress"
+)
+"""Matches the names of the settings that say where data goes, what runs and who may call it."""
+_DEFINITION: Final = re.compile(
+    r"""(?m)^kind: (\w+)\nmetadata:\n(?: .*\n){0,20}?  name: ["']?([\w.-]+)"""
+    r"""|^(?:resource "|(?=module))(\w+)"? "([\w-]+)\""""
+)
+"""Matches the kind and name of a Kubernetes object, or of a Terraform resource or module."""
+_INSTALLS_KAGENT: Final = re.compile(
+    r"""(?m)^[ -]*chart *[:=] *"?(\S*/)?kagent"?$"""
+    r"""|^[^#\n]*\b(helm (upgrade|install) .*\bkagent\s|kagent install\b)"""
+)
+_FIRST_KINDS: Final = (
+    "Agent",
+    "Server",
+    "Route",
+    "Ingress",
+    "Binding",
+    "Secret",
+    "ModelConfig",
+    "manifest",
+    "release",
+)
+"""The endings of the kinds that a reviewer looks for first."""
 
 
 class DiffSummary(NamedTuple):
@@ -20,6 +48,56 @@ class DiffSummary(NamedTuple):
 
     text: str
     is_complete: bool
+
+
+def format_objects(objects: Iterable[tuple[str, str]]) -> str:
+    """Name some objects, given as (kind, name). Agents, servers and routes come first."""
+    by_kind: dict[str, list[str]] = {}
+    for kind, name in dict.fromkeys(objects):
+        by_kind.setdefault(kind, []).append(name)
+    parts = []
+    for kind in sorted(by_kind, key=lambda kind: [not kind.endswith(ending) for ending in _FIRST_KINDS]):
+        names = by_kind[kind]
+        parts.append(f"{kind} ({format_list(names, 3)})" if names[1:] else f"{kind} {names[0]}")
+    return format_list(parts, _MAX_ITEMS + 1)
+
+
+def summarize_files(patches: Sequence[Patch]) -> str:
+    """Say what the diffs of some unread files do: which objects come and go, and which settings change."""
+    old, new = _join_lines(patches, "-"), _join_lines(patches, "+")
+    if all(map(_is_reformatted, patches)):
+        return "changes only whitespace"
+    before, after = _list_definitions(old), _list_definitions(new)
+    parts = []
+    if _INSTALLS_KAGENT.search(new) and not _INSTALLS_KAGENT.search(old):
+        parts.append("installs kagent")
+    for verb, objects, others in (("adds", after, before), ("deletes", before, after)):
+        if names := format_objects(found for found in objects if found not in others):
+            parts.append(f"{verb} {names}")
+    lines: list[str] = []
+    for patch in patches:
+        # The name of a whole new object says more than its first few fields.
+        is_named = patch.kind is ChangeKind.ADDED or _DEFINITION.search(_join_lines([patch], "+"))
+        if patch.kind is not ChangeKind.REMOVED and not (parts and is_named):
+            lines += (re.sub(r" +# .*", " ", line) for line in patch.lines)
+    parts.append(summarize_diff(lines).text)
+    is_deleted = all(patch.kind is ChangeKind.REMOVED for patch in patches)
+    return "; ".join(filter(None, parts)) or ("deleted" if is_deleted else patches[0].note)
+
+
+def _is_reformatted(patch: Patch) -> bool:
+    old, new = _join_lines([patch], "- "), _join_lines([patch], "+ ")
+    # Whitespace has meaning in YAML, and a hidden value may have changed.
+    is_comparable = patch.path.endswith(".tf") and "not shown" not in _join_lines([patch], "+")
+    return is_comparable and old != new and old.split() == new.split()
+
+
+def _join_lines(patches: Iterable[Patch], signs: str) -> str:
+    return "".join(f"{line[1:]}\n" for patch in patches for line in patch.lines if line[:1] in signs)
+
+
+def _list_definitions(text: str) -> list[tuple[str, str]]:
+    return [(found[1] or found[3], found[2] or found[4]) for found in _DEFINITION.finditer(text)]
 
 
 def summarize_diff(lines: Sequence[str]) -> DiffSummary:
@@ -30,6 +108,9 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
         values.setdefault(name, {"-": [], "+": []})[sign].append(value)
     # A line without a value can matter too, as `allow:` in place of `deny:` does.
     is_complete = len(values) <= _MAX_ITEMS and len(edits) == sum(line[:1] in "+-" for line in lines)
+    if len(values) > _MAX_ITEMS:
+        values.pop("apiVersion", None)
+        values = dict(sorted(values.items(), key=lambda item: not _NOTABLE.search(item[0])))
     items = []
     for name, by_sign in values.items():
         old, new = _shorten(" ".join(by_sign["-"])), _shorten(" ".join(by_sign["+"]))

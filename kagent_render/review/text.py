@@ -69,20 +69,32 @@ def format_text(review: Review, style: Style, *, verbose: bool = False) -> Itera
     yield from map(
         style.bad if review.is_alarming else style.good, _wrap(format_verdict(review), "", "", width)
     )
-    for block in build_blocks(review):
+    blocks, diffs = build_blocks(review), []
+    for block in blocks:
         yield ""
         yield from map(style.bold, _wrap(block.title, "", "", width))
         for line in block.lines:
-            yield from _format_line(line, style, width, verbose)
+            yield from _format_line(line, style, width)
+            diffs += [(block, line)] if line.patches else []
+    # The other formats collapse diffs. A terminal cannot, so they follow all the summaries.
+    for block, line in diffs:
+        if diffs[1:] or line is not blocks[-1].lines[-1]:
+            yield ""
+            title = f"{block.title} · {line.text.partition(': ')[0]}"
+            yield from map(style.dim, _wrap(title, "Diff: ", "    ", width))
+        yield from _format_patches(line, style, verbose)
     yield ""
     yield from map(style.dim, _wrap(format_footer(review), "", "", width))
 
 
-def _format_line(line: Line, style: Style, width: int, verbose: bool) -> Iterator[str]:
+def _format_line(line: Line, style: Style, width: int) -> Iterator[str]:
     is_bad = line.effect is Effect.WIDENS or line.mark == FAILURE
     paint = style.bad if is_bad else style.good if line.effect is Effect.NARROWS else str
     yield from map(paint, _wrap(line.text, f"  {line.mark} ", "    ", width))
     yield from map(style.dim, _wrap(line.detail, _INDENT, _INDENT, width))
+
+
+def _format_patches(line: Line, style: Style, verbose: bool) -> Iterator[str]:
     colors = {"+": style.good, "-": style.bad}
     for patch in line.patches:
         limit = _MAX_PATCH_LINES if patch.kind is ChangeKind.CHANGED else _MAX_ADDED_LINES

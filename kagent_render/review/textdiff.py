@@ -168,8 +168,8 @@ class _BoundedMatcher(SequenceMatcher[str]):
 
 def _find_equal_runs(old: Sequence[str], new: Sequence[str]) -> Iterator[Match]:
     """Yield the runs of equal lines in order. Some may be empty or adjacent."""
-    prefix = _common_prefix_length(old, new)
-    suffix = _common_prefix_length(old[prefix:][::-1], new[prefix:][::-1])
+    prefix = common_prefix_length(old, new)
+    suffix = common_prefix_length(old[prefix:][::-1], new[prefix:][::-1])
     old_end, new_end = len(old) - suffix, len(new) - suffix
     is_long = new_end - prefix >= _AUTOJUNK_LINES
     anchors = _find_anchors(old[prefix:old_end], new[prefix:new_end]) if is_long else []
@@ -186,7 +186,8 @@ def _find_equal_runs(old: Sequence[str], new: Sequence[str]) -> Iterator[Match]:
         old_start, new_start = run.a + run.size, run.b + run.size
 
 
-def _common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
+def common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
+    """Count the lines, or the characters, that two texts share at their start."""
     pairs = enumerate(zip(old, new, strict=False))
     return next((index for index, (ours, theirs) in pairs if ours != theirs), min(len(old), len(new)))
 

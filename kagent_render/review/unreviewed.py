@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, Patch
+from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, NEW_VALUES_NOTE, ChangeKind, Patch
 from kagent_render.review.model import Unreviewed
 from kagent_render.review.sides import Side
 from kagent_render.review.textdiff import config_diff, redact_settings
@@ -44,7 +44,7 @@ def find_unreviewed(base: Side, head: Side) -> list[Unreviewed]:
             # The head's exclusions can be trusted, because adding one fails the gate (`topics.COVERAGE`).
             if path not in found and not head.view.is_excluded(path):
                 found[path] = Unreviewed(
-                    path, gap.reason, gap.message, gap.remedy, _diff_file(base, head, path), gap.path
+                    path, gap.reason, gap.message, gap.remedy, diff_file(base, head, path), gap.path
                 )
     return [found[path] for path in sorted(found)]
 
@@ -78,14 +78,15 @@ def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
             yield gap
 
 
-def _diff_file(base: Side, head: Side, path: str) -> Patch:
+def diff_file(base: Side, head: Side, path: str) -> Patch:
+    """Return the redacted diff of a file, or a note that says why it is not shown."""
     old, new = base.inventory.checkout.read_any(path), head.inventory.checkout.read_any(path)
     kind = ChangeKind.between(old, new)
     old, new = old or b"", new or b""
     if b"\0" in old + new or max(len(old), len(new)) > MAX_TEXT_FILE_BYTES:
         return Patch("", kind, note="the file is binary or too large to show")
     if kind is ChangeKind.CHANGED and old != new and _without_ciphertext(old) == _without_ciphertext(new):
-        return Patch("", kind, note="its values were edited or encrypted again")
+        return Patch("", kind, note=NEW_VALUES_NOTE)
     # Any other file, such as `.env` or `.tfvars`, may consist of nothing but secrets.
     is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):

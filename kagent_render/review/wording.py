@@ -7,21 +7,29 @@ out.
 
 from __future__ import annotations
 
-import os.path
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from kagent_render.access.report import rank_tool_name
 from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.review import topics
-from kagent_render.review.changes import MAX_VALUE_CHARS, Change, ChangeKind, Patch
+from kagent_render.review.changes import (
+    MAX_VALUE_CHARS,
+    NEW_VALUES_NOTE,
+    NEWLY_USED_NOTE,
+    Change,
+    ChangeKind,
+    Patch,
+)
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX
 from kagent_render.review.fields import combine
 from kagent_render.review.model import Subject
 from kagent_render.review.summary import summarize_diff
+from kagent_render.review.textdiff import common_prefix_length
 from kagent_render.review.topics import Effect, Topic
 
 RISK: Final = "!"
@@ -31,11 +39,13 @@ FAILURE: Final = "✗"
 WARNING: Final = "?"
 
 _CONTEXT_CHARS: Final = 60
-_SIGNS: Final = {ChangeKind.ADDED: "+", ChangeKind.REMOVED: "-", ChangeKind.CHANGED: "~"}
+SIGNS: Final = {ChangeKind.ADDED: "+", ChangeKind.REMOVED: "-", ChangeKind.CHANGED: "~"}
 _SERVER_KIND: Final = re.compile(r"^(RemoteMCPServer|MCPServer|Service|ToolServer) ")
 _MINOR_TOPICS: Final = (topics.HARMLESS, topics.LABEL, topics.CONFIGURATION)
 _CARD_TOPICS: Final = (topics.MODEL, topics.PROMPT, topics.SOURCE, topics.STATUS)
 """The neutral properties that are worth showing for something new."""
+_MAIN_TOPICS: Final = (topics.AGENT, topics.SERVER, topics.TOOL, topics.MODEL, topics.ENDPOINT)
+"""What an author chooses. Credentials and settings mostly follow from these."""
 _VERSION_LABELS: Final = ("helm.sh/chart", "app.kubernetes.io/version")
 
 
@@ -47,6 +57,7 @@ class Line:
         detail: A second line, such as the path to an ability.
         path: The sub-agent or plugin that it is about.
         is_consequence: Whether it says what follows from the edit, and so comes first.
+        is_routine: Whether it rarely matters, like a Secret that was encrypted again, and so comes last.
     """
 
     mark: str
@@ -56,6 +67,7 @@ class Line:
     detail: str = field(default="", compare=False)
     path: str = field(default="", compare=False)
     is_consequence: bool = False
+    is_routine: bool = False
 
 
 def describe_changes(subject: Subject, *, explains_widening: bool) -> list[Line]:
@@ -76,7 +88,7 @@ def describe_changes(subject: Subject, *, explains_widening: bool) -> list[Line]
     for change in changes:
         groups[change.path, change.lock_only, _group_key(change)].append(change)
     lines = []
-    for group in groups.values():
+    for group in sorted(groups.values(), key=lambda group: group[0].topic not in _MAIN_TOPICS):
         text = _WRITERS.get(group[0].topic, _write_settings)(group, subject)
         lines.append(_make_line(group, text, explains_widening))
     order = [Effect.WIDENS, Effect.NARROWS, Effect.NEUTRAL]
@@ -101,6 +113,10 @@ def _is_implied(change: Change, is_new: bool, by_topic: defaultdict[Topic, list[
     for child in (*by_topic[topics.AGENT], *by_topic[topics.PLUGIN]):
         is_below = child is not change and f"{change.path}/".startswith(f"{child.path}/")
         if is_below and (child.kind is ChangeKind.REMOVED or (child.kind is ChangeKind.ADDED and is_minor)):
+            return True
+    # The line about an edited server has its settings.
+    for edit in filter(_is_object_edit, by_topic[topics.DEPENDENCY]):
+        if topic == topics.SETTING and not is_new and change.name.startswith(f"{edit.name}: "):
             return True
     # The settings of a server come and go with it.
     if change.effect is Effect.NEUTRAL and topic != topics.DEFINITION:
@@ -144,7 +160,7 @@ def _server_name(change: Change) -> str:
 def _group_key(change: Change) -> object:
     """Return a key that is equal for the changes that share a line."""
     topic, is_edit = change.topic, change.kind is ChangeKind.CHANGED
-    if change.note and topic != topics.UNEXPLAINED:
+    if change.note not in ("", NEWLY_USED_NOTE) and topic != topics.UNEXPLAINED:
         return change
     if topic in (topics.SERVER, topics.TOOL, topics.DEFINITION) and not is_edit:
         return topics.TOOL, _server_name(change), change.kind
@@ -157,7 +173,7 @@ def _group_key(change: Change) -> object:
     if topic in _MINOR_TOPICS:
         return topic
     if topic == topics.DEPENDENCY and not is_edit:
-        return topic, change.kind, change.effect
+        return topic, change.kind, change.effect, change.note
     if topic in (
         topics.SETTING,
         topics.VARIABLE,
@@ -196,7 +212,7 @@ def _make_line(group: Sequence[Change], text: str, explains_widening: bool) -> L
     ):
         patches = []
     return Line(
-        _SIGNS[kind],
+        SIGNS[kind],
         f"{text} ({'; '.join(notes)})" if notes else text,
         effect,
         tuple(patches),
@@ -204,6 +220,7 @@ def _make_line(group: Sequence[Change], text: str, explains_widening: bool) -> L
         first.path,
         is_sentence
         or any(change.is_critical and change.widens and change.topic == topics.TOOL for change in group),
+        first.note in (NEW_VALUES_NOTE, NEWLY_USED_NOTE),
     )
 
 
@@ -213,7 +230,7 @@ def _format_value(change: Change) -> str:
     # An abbreviation must not make two different values look the same.
     values = values if short[0] == short[1] else short
     # Of two long values, the part that differs is the one to show.
-    start = len(os.path.commonprefix(values)) - _CONTEXT_CHARS  # noqa: RUF071
+    start = common_prefix_length(*values) - _CONTEXT_CHARS
     if values[0] != values[1] and start > _CONTEXT_CHARS:
         values = [f"…{value[start:]}" for value in values]
     before, after = (
@@ -230,7 +247,7 @@ def _write_settings(group: Sequence[Change], _subject: Subject) -> str:
     items = []
     for change in group:
         name = change.name.partition(": ")[2] if is_of_server else change.name
-        if change.topic in _MINOR_TOPICS and len(group) > 3:
+        if change.topic in _MINOR_TOPICS and len(group) > 4:
             items.append(".".join(name.split(".")[:2]))
         else:
             items.append(f"{abbreviate_hashes(name)} {_format_value(change)}".strip())
@@ -244,7 +261,8 @@ def _count_lines(change: Change) -> str:
     return f", {plural(max(signs.count('+'), signs.count('-')), 'line')}" if signs else ""
 
 
-def _tool_name(change: Change) -> str:
+def tool_name(change: Change) -> str:
+    """Return the name of the tool that a change is about, without its server."""
     return change.name.partition(": ")[2] or "all tools"
 
 
@@ -265,22 +283,22 @@ def _write_tools(group: Sequence[Change], subject: Subject) -> str:
     if not tools:
         return f"{group[0].topic.title}s of {_server_name(group[0])}{address}"
     free = [
-        _tool_name(tool) + " (destructive)" * tool.is_critical for tool in tools if not tool.needs_approval
+        tool_name(tool) + " (destructive)" * tool.is_critical for tool in tools if not tool.needs_approval
     ]
-    guarded = [_tool_name(tool) for tool in tools if tool.needs_approval]
+    guarded = [tool_name(tool) for tool in tools if tool.needs_approval]
     parts = [", ".join(free), guarded and f"with approval: {', '.join(guarded)}"]
     return f"tools from {_server_name(group[0])}{address}: {'; '.join(str(part) for part in parts if part)}"
 
 
-def _rank_tool(tool: Change, subject: Subject) -> tuple[bool, int, str]:
+def _rank_tool(tool: Change, subject: Subject) -> tuple[object, ...]:
     """Sort first the tools that are destructive, then those that give the most abilities."""
-    name = _tool_name(tool)
+    name = tool_name(tool)
     abilities = [change for change in subject.changes if change.ability and name in change.ability["tools"]]
-    return not tool.is_critical, -len(abilities), name
+    return not tool.is_critical, -len(abilities), rank_tool_name(name), name
 
 
 def _write_approvals(group: Sequence[Change], _subject: Subject) -> str:
-    first, names = group[0], ", ".join(map(_tool_name, group))
+    first, names = group[0], ", ".join(map(tool_name, group))
     return f"approval is now {first.after} for {names}" if first.after else f"{first.topic.title} for {names}"
 
 

@@ -96,6 +96,7 @@ class Gap:
             only mentions kagent. Digests may depend on secrets, so they are only ever compared.
         source: The source that has the gap, or None for a file that no source reads.
         line: The line of `path` at which it starts.
+        agent: `NAMESPACE/NAME`, if the gap is the stale or edited output of one agent.
     """
 
     path: str
@@ -108,6 +109,7 @@ class Gap:
     grants: frozenset[str] = field(default=frozenset(), repr=False)
     source: Source | None = field(default=None, repr=False, compare=False)
     line: int = 1
+    agent: str = ""
 
 
 @dataclass

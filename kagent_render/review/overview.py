@@ -1,0 +1,209 @@
+"""Say what an edit does, in the words of a commit message. A review starts with this. It decides nothing."""
+
+from __future__ import annotations
+
+import textwrap
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from kagent_render.access.report import format_names, format_tools
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import format_list, plural
+from kagent_render.common.formats.document import Document
+from kagent_render.review import topics
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.fields import yaml_diff
+from kagent_render.review.model import Review
+from kagent_render.review.sides import Side
+from kagent_render.review.summary import format_objects, summarize_diff
+from kagent_render.review.unreviewed import diff_file
+from kagent_render.review.wording import tool_name
+from kagent_render.sources.inventory import has_changed
+from kagent_render.sources.references import is_agent
+from kagent_render.sources.routes import pod_template
+
+_MODELS_AND_SERVERS: Final = ("ModelConfig", "MCPServer", "RemoteMCPServer", "ToolServer")
+_KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
+_MAX_ERROR_CHARS: Final = 160
+
+_Objects = dict[tuple[str, str], list[Document]]
+"""The copies of each object, by its kind and name."""
+
+
+def add_overview(review: Review, base: Side, head: Side) -> Review:
+    """Return the review with its `causes` and `unused`."""
+    old, new = _index_objects(base), _index_objects(head)
+    causes = [*_describe_builds(base, head, review), *_describe_installation(base, head, review)]
+    # Findings and upgrades push the edit itself out of sight. Any other review starts with it anyway.
+    if review.findings or causes:
+        causes += [*_describe_objects(old, new, head, review), *_describe_tools(review)]
+    if not causes:
+        causes += _describe_distant_edits(base, head, review)
+    unused = _describe_unused(old, new, base, head)
+    return replace(review, causes=tuple(dict.fromkeys(causes)), unused=tuple(unused))
+
+
+def _index_objects(side: Side) -> _Objects:
+    objects: _Objects = {}
+    for document in side.inventory.objects:
+        objects.setdefault((document.ref.kind, document.ref.name or ""), []).append(document)
+    return objects
+
+
+def _list_failures(side: Side) -> dict[str, str]:
+    """Return the error of each source that Helm or kustomize rejects, by its label."""
+    failed = [gap for gap in side.view.gaps if gap.reason is Reason.BUILD_FAILED]
+    return {gap.source.label: gap.message for gap in failed if gap.source}
+
+
+def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
+    before, after = _list_failures(base), _list_failures(head)
+    built = {source.label for source in base.inventory.sources if source.is_built}
+    if broken := [label for label in after if label not in before and label in built]:
+        yield f"breaks the build of {format_list(broken, 2)}"
+    elif added := [label for label in after if label not in before]:
+        yield f"{added[0]} does not build ({textwrap.shorten(after[added[0]], _MAX_ERROR_CHARS)})"
+    elif edited := [label for label in after if after[label] in (file.message for file in review.unreviewed)]:
+        yield f"the build of {format_list(edited, 2)} fails both before and after this edit"
+    repaired = []
+    for source in head.inventory.sources:
+        has_failed = source.label in before or base.has_failed(source)
+        if has_failed and source.matters and source.is_built and source.label not in after:
+            repaired.append(source.label)
+    if repaired:
+        yield f"repairs the build of {format_list(repaired, 2)}, so what it deploys may count as new"
+
+
+def _list_installations(side: Side) -> list[str]:
+    """Name kagent's releases, whether or not they could be built."""
+    names = []
+    for chart in side.charts.values():
+        if (name := chart.name.rpartition("/")[2]) in _KAGENT_CHARTS:
+            names.append(f"{name} {chart.version}".strip())
+    return names or ["kagent" for document in side.installation if pod_template(document)]
+
+
+def _list_clusters(side: Side) -> set[str]:
+    """Name the environments that are known to run kagent's controller."""
+    names = set()
+    for access in side.access:
+        if any(found not in access.environment.assumed for found in access.installation.controllers):
+            names.add(access.environment.name)
+    return names
+
+
+def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[str]:
+    before, after = _list_installations(base), _list_installations(head)
+    if after and not before:
+        yield f"installs {after[0]}"
+    # A build that fails leaves the cluster as it is.
+    elif before and not after and not any(map(head.has_failed, base.inventory.sources)):
+        yield "uninstalls kagent"
+    elif len(new := _list_clusters(head)) > len(old := _list_clusters(base)) and not review.unreviewed:
+        yield f"installs kagent in {format_names(sorted(new - old)) or 'the cluster'}"
+    # The usual question about an upgrade deserves an answer even if that is no.
+    has_gains = any(
+        change.widens and change.topic in (topics.TOOL, topics.ABILITY) for change in review.changes
+    )
+    is_harmless = not (has_gains or review.findings or review.unreviewed or review.head_errors)
+    for label, chart in head.charts.items():
+        versions = [found.version or "latest" for found in (base.charts.get(label, chart), chart)]
+        if versions[0] != versions[1]:
+            yield f"chart {chart.name} {' → '.join(versions)}" + (
+                ", with no new tool or ability" if is_harmless else ""
+            )
+
+
+def _describe_objects(old: _Objects, new: _Objects, head: Side, review: Review) -> Iterator[str]:
+    """Name the new objects that cause findings, and the agents and servers that come, go or move."""
+    files = {finding.file for finding in review.findings}
+    added, moved = [], defaultdict[str, int](int)
+    for key, (document, *_) in new.items():
+        if key not in old and not head.view.is_excluded(document.path):
+            # Of the dozens of objects in a downloaded chart, only the agents are news.
+            is_written = not head.inventory.owners[document][0].is_remote
+            is_relevant = document.path in files or key[0] in _MODELS_AND_SERVERS
+            if is_agent(document) or (is_written and is_relevant):
+                added.append(key)
+        elif key in old and is_agent(document):
+            before, after = ({copy.ref.namespace or "" for copy in side[key]} for side in (old, new))
+            if all(before | after) and before.isdisjoint(after):
+                moved[f"from namespace {min(before)} to {min(after)}"] += 1
+    for places, count in moved.items():
+        yield f"moves {plural(count, 'agent')} {places}"
+    # The headline and its own heading announce a single agent.
+    if added and [kind for kind, _ in added] != ["Agent"]:
+        yield f"adds {format_objects(added)}"
+    # With these, the reader can tell a replacement from an addition. An unread file may still define them.
+    removed = [key for key in old if key not in new and key[0] in ("Agent", *_MODELS_AND_SERVERS)]
+    if added and removed and not review.unreviewed:
+        yield f"removes {format_objects(removed)}"
+
+
+def _describe_tools(review: Review) -> Iterator[str]:
+    """Name new delegations and the net change in tools. A tool that moves to another server is not new."""
+    gained, lost = set[str](), set[str]()
+    delegations = []
+    for subject in review.subjects:
+        tools: defaultdict[ChangeKind, set[str]] = defaultdict(set)
+        delegates = []
+        for change in subject.changes:
+            if change.topic == topics.AGENT and change.kind is ChangeKind.ADDED and "/" not in change.path:
+                delegates.append(change.path)
+            elif change.topic == topics.TOOL and not change.path and subject.kind is ChangeKind.CHANGED:
+                tools[change.kind].add(tool_name(change))
+        gained |= tools[ChangeKind.ADDED] - tools[ChangeKind.REMOVED]
+        lost |= tools[ChangeKind.REMOVED] - tools[ChangeKind.ADDED]
+        if delegates:
+            delegations.append(f"{subject.name.rpartition('/')[2]} delegate to {format_names(delegates)}")
+    # The agents of a new installation are too many for such details.
+    if delegations and sum(subject.kind is ChangeKind.ADDED for subject in review.subjects) <= 3:
+        yield f"lets {format_list(delegations, 2)}"
+    # A single finding names its own tools.
+    if lost or len(review.findings) != 1:
+        for verb, names in (("adds", gained), ("removes", lost)):
+            if names:
+                yield f"{verb} tools ({format_tools(sorted(names))})"
+
+
+def _describe_distant_edits(base: Side, head: Side, review: Review) -> Iterator[str]:
+    """Name the edited kustomizations if all findings are in untouched files, which they may now include."""
+    files = {finding.file for finding in review.findings}
+    if any(has_changed(base.inventory, head.inventory, file) for file in files if file):
+        return
+    inputs: set[str] = set()
+    for source in head.inventory.sources:
+        if files & source.inputs:
+            inputs.update(*(outer.inputs for outer in source.chain))
+    edits = []
+    for path in sorted(inputs):
+        if path.endswith("kustomization.yaml") and has_changed(base.inventory, head.inventory, path):
+            edits.append(f"{path} ({summarize_diff(diff_file(base, head, path).lines).text or 'comments'})")
+    if edits:
+        yield f"edits {format_list(edits, 2)}"
+
+
+def _describe_unused(
+    old: _Objects, new: _Objects, base: Side, head: Side
+) -> Iterator[tuple[ChangeKind, str]]:
+    """Describe the edits of models and servers that no agent uses, and so no agent's lines show."""
+    used = set()
+    for access in (*base.access, *head.access):
+        for profile in access.profiles:
+            if profile.document:
+                used.update((document.ref.kind, document.ref.name) for document in profile.documents)
+                for server in profile.servers:
+                    used.update((hop.ref.kind, hop.ref.name) for hop in server.route.objects)
+    for key in {**new, **old}:
+        document = (new.get(key) or old[key])[0]
+        if key[0] not in _MODELS_AND_SERVERS or key in used or head.view.is_excluded(document.path):
+            continue
+        before, after = ([copy.value.get("spec") for copy in side.get(key, ())] for side in (old, new))
+        if edited := [spec for spec in after if spec not in before]:
+            earlier = next(({"spec": spec} for spec in before if spec not in after), {})
+            summary = summarize_diff(yaml_diff(earlier, {"spec": edited[0]})).text
+            yield ChangeKind.CHANGED if earlier else ChangeKind.ADDED, f"{' '.join(key)}: {summary}"
+        elif not after and not any(map(head.has_failed, base.inventory.owners[document])):
+            yield ChangeKind.REMOVED, " ".join(key)
