@@ -51,7 +51,7 @@ def rank_tool_name(name: str) -> tuple[bool, ...]:
     words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+", name)}
     return (
         name != ANY,
-        not words.isdisjoint(_READS),
+        not words.isdisjoint((*_READS, "search", "describe")),
         *(words.isdisjoint(verbs.split()) for verbs in _TOOL_VERBS),
     )
 

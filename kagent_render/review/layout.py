@@ -133,11 +133,11 @@ def _describe_findings(review: Review) -> tuple[Block, Block]:
         # An unread file is shown with its diff, under "Not reviewed".
         if finding.agents or finding.rule != "unread" or finding.file not in unreviewed:
             alike[f"{finding.message} [{finding.rule}]"].append(finding)
-    everyone, everywhere = _list_affected(chain.from_iterable(alike.values()), review)
+    everyone, _ = _list_affected(chain.from_iterable(alike.values()), review)
     # With many findings, a heading and the paths would push some of them out of sight.
     is_long = len(alike) + bool(review.causes) > _MAX_DETAILED_FINDINGS
-    if is_long or not everyone:
-        everyone, everywhere = [], ""
+    if is_long:
+        everyone = []
     lines, paths = [], []
     for message in _sort_messages(alike):
         findings = alike[message]
@@ -150,14 +150,12 @@ def _describe_findings(review: Review) -> tuple[Block, Block]:
         elif is_long:
             paths.append(Line("+", detail))
             detail = ""
+        text = f"{text} {place}".rstrip()
         # A line that is not about all that the heading names says so.
-        if place != everywhere:
-            text = f"{text} {place}"
         if agents and agents != everyone:
             text = f"{format_list(agents, 1)}: {text}"
         lines.append(Line(RISK, text, Effect.WIDENS, detail=detail, is_consequence=True))
-    title = f"{format_list(everyone, _MAX_NAMES)} {everywhere}".strip()
-    return Block(title, lines), Block("Paths to these abilities", paths)
+    return Block(format_list(everyone, _MAX_NAMES), lines), Block("Paths to these abilities", paths)
 
 
 def _sort_messages(alike: dict[str, list[Finding]]) -> list[str]:

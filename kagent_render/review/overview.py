@@ -58,21 +58,36 @@ def _list_failures(side: Side) -> dict[str, str]:
     return {gap.source.label: gap.message for gap in failed if gap.source}
 
 
+def _list_unbuilt(side: Side) -> set[str]:
+    unbuilt = {source.label for source in side.inventory.sources if source.gaps and not source.is_built}
+    return unbuilt.union(_list_failures(side))
+
+
+def _list_built_only_in(side: Side, other: Side) -> list[str]:
+    """Return the labels of the sources with agents, models or servers that only one version can build."""
+    failed, found = _list_unbuilt(other) - _list_unbuilt(side), []
+    for source in side.inventory.sources:
+        matters = source.matters or any(
+            document.ref.kind in _MODELS_AND_SERVERS for document in source.objects
+        )
+        if matters and source.is_built and source.label in failed:
+            found.append(source.label)
+    return found
+
+
 def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
     before, after = _list_failures(base), _list_failures(head)
-    built = {source.label for source in base.inventory.sources if source.is_built}
-    if broken := [label for label in after if label not in before and label in built]:
-        yield f"breaks the build of {format_list(broken, 2)}"
+    if broken := _list_built_only_in(base, head):
+        # A chart that we could not download may well build in the cluster.
+        may_build = any(
+            file.reason is not Reason.BUILD_FAILED for file in review.unreviewed
+        ) and after.keys().isdisjoint(broken)
+        yield f"{'prevents the review' if may_build else 'breaks the build'} of {format_list(broken, 2)}"
     elif added := [label for label in after if label not in before]:
         yield f"{added[0]} does not build ({textwrap.shorten(after[added[0]], _MAX_ERROR_CHARS)})"
     elif edited := [label for label in after if after[label] in (file.message for file in review.unreviewed)]:
         yield f"the build of {format_list(edited, 2)} fails both before and after this edit"
-    repaired = []
-    for source in head.inventory.sources:
-        has_failed = source.label in before or base.has_failed(source)
-        if has_failed and source.matters and source.is_built and source.label not in after:
-            repaired.append(source.label)
-    if repaired:
+    if repaired := _list_built_only_in(head, base):
         yield f"repairs the build of {format_list(repaired, 2)}, so what it deploys may count as new"
 
 
@@ -133,8 +148,8 @@ def _describe_objects(old: _Objects, new: _Objects, head: Side, review: Review) 
                 moved[f"from namespace {min(before)} to {min(after)}"] += 1
     for places, count in moved.items():
         yield f"moves {plural(count, 'agent')} {places}"
-    # The headline and its own heading announce a single agent.
-    if added and [kind for kind, _ in added] != ["Agent"]:
+    # The headline and its own heading announce a single agent with a single finding.
+    if added and ([kind for kind, _ in added] != ["Agent"] or review.findings[1:]):
         yield f"adds {format_objects(added)}"
     # With these, the reader can tell a replacement from an addition. An unread file may still define them.
     removed = [key for key in old if key not in new and key[0] in ("Agent", *_MODELS_AND_SERVERS)]
@@ -171,11 +186,11 @@ def _describe_tools(review: Review) -> Iterator[str]:
 def _describe_distant_edits(base: Side, head: Side, review: Review) -> Iterator[str]:
     """Name the edited kustomizations if all findings are in untouched files, which they may now include."""
     files = {finding.file for finding in review.findings}
-    if any(has_changed(base.inventory, head.inventory, file) for file in files if file):
+    if not files or any(has_changed(base.inventory, head.inventory, file) for file in files if file):
         return
     inputs: set[str] = set()
     for source in head.inventory.sources:
-        if files & source.inputs:
+        if source.matters:
             inputs.update(*(outer.inputs for outer in source.chain))
     edits = []
     for path in sorted(inputs):
