@@ -18,6 +18,7 @@ from kagent_render.access.servers import Server
 from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.routes import NamespacedName
 
@@ -108,6 +109,16 @@ def _list_tools(ways: Iterable[ToolPower]) -> list[str]:
     return list(dict.fromkeys(tool.name for tool, _ in ways if tool.name))
 
 
+def _list_builtins(ways: Iterable[ToolPower]) -> list[str]:
+    """Name the `builtin` tools of kagent 0.3, which belong to no server."""
+    names = []
+    for tool, _ in ways:
+        document = tool.origin.document
+        if document and (name := get_field(document.value, *tool.origin.field, "builtin", "name")):
+            names.append(str(name).removeprefix("kagent.tools."))
+    return names
+
+
 def format_ability(ways: Sequence[ToolPower]) -> str:
     """Describe a group of `group_by_ability`, such as `read Secrets in all namespaces, without approval`."""
     approval = "with approval" if ways[0].tool.needs_approval else "without approval"
@@ -137,7 +148,9 @@ def format_phrase(ways: Sequence[ToolPower]) -> str:
     scopes = [
         f"{words} {format_scope(_list_namespaces(group))}".strip() for words, group in by_qualifier.items()
     ]
-    if power.ability in (Ability.WRITE, Ability.UNKNOWN) and (tools := _list_tools(ways)):
+    if power.ability in (Ability.WRITE, Ability.UNKNOWN) and (
+        tools := _list_tools(ways) or _list_builtins(ways)
+    ):
         scopes.append(f"({format_tools(tools)})")
         return " ".join(filter(None, [_PHRASES[power.ability], *scopes]))
     return f"{_PHRASES[power.ability]} {' and '.join(filter(None, scopes))}".strip()

@@ -120,7 +120,7 @@ def build_blocks(review: Review) -> list[Block]:
         findings = Block(blocks[0].title, [*findings.lines, *blocks.pop(0).lines])
     causes = [Line("~", "; ".join(review.causes))] if review.causes else []
     top = [Block("", causes), findings] if findings.title else [Block("", [*causes, *findings.lines])]
-    return [block for block in (*top, *blocks, paths) if block.lines]
+    return [block for block in top if block.lines] + blocks + ([paths] if paths.lines else [])
 
 
 def _describe_findings(review: Review) -> tuple[Block, Block]:

@@ -36,11 +36,14 @@ def add_overview(review: Review, base: Side, head: Side) -> Review:
     """Return the review with its `causes` and `unused`."""
     old, new = _index_objects(base), _index_objects(head)
     causes = [*_describe_builds(base, head, review), *_describe_installation(base, head, review)]
+    files = {finding.file for finding in review.findings if finding.file}
+    edited = {file for file in files if has_changed(base.inventory, head.inventory, file)}
     # Findings and upgrades push the edit itself out of sight. Any other review starts with it anyway.
     if review.findings or causes:
-        causes += [*_describe_objects(old, new, head, review), *_describe_tools(review)]
-    if not causes:
-        causes += _describe_distant_edits(base, head, review)
+        causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
+    # If all findings are in untouched files, a kustomization may have started to include those.
+    if files and not edited and not causes:
+        causes += _describe_kustomizations(base, head)
     unused = _describe_unused(old, new, base, head)
     return replace(review, causes=tuple(dict.fromkeys(causes)), unused=tuple(unused))
 
@@ -64,13 +67,10 @@ def _list_unbuilt(side: Side) -> set[str]:
 
 
 def _list_built_only_in(side: Side, other: Side) -> list[str]:
-    """Return the labels of the sources with agents, models or servers that only one version can build."""
+    """Return the labels of the sources that matter to agents, and that only one version can build."""
     failed, found = _list_unbuilt(other) - _list_unbuilt(side), []
     for source in side.inventory.sources:
-        matters = source.matters or any(
-            document.ref.kind in _MODELS_AND_SERVERS for document in source.objects
-        )
-        if matters and source.is_built and source.label in failed:
+        if source.matters and source.is_built and source.label in failed:
             found.append(source.label)
     return found
 
@@ -114,7 +114,7 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
     if after and not before:
         yield f"installs {after[0]}"
     # A build that fails leaves the cluster as it is.
-    elif before and not after and not any(map(head.has_failed, base.inventory.sources)):
+    elif before and not after and not _list_built_only_in(base, head):
         yield "uninstalls kagent"
     elif len(new := _list_clusters(head)) > len(old := _list_clusters(base)) and not review.unreviewed:
         yield f"installs kagent in {format_names(sorted(new - old)) or 'the cluster'}"
@@ -131,9 +131,10 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
             )
 
 
-def _describe_objects(old: _Objects, new: _Objects, head: Side, review: Review) -> Iterator[str]:
-    """Name the new objects that cause findings, and the agents and servers that come, go or move."""
-    files = {finding.file for finding in review.findings}
+def _describe_objects(
+    old: _Objects, new: _Objects, head: Side, review: Review, files: set[str]
+) -> Iterator[str]:
+    """Name the new objects in `files`, and the agents and servers that come, go or move."""
     added, moved = [], defaultdict[str, int](int)
     for key, (document, *_) in new.items():
         if key not in old and not head.view.is_excluded(document.path):
@@ -183,11 +184,7 @@ def _describe_tools(review: Review) -> Iterator[str]:
                 yield f"{verb} tools ({format_tools(sorted(names))})"
 
 
-def _describe_distant_edits(base: Side, head: Side, review: Review) -> Iterator[str]:
-    """Name the edited kustomizations if all findings are in untouched files, which they may now include."""
-    files = {finding.file for finding in review.findings}
-    if not files or any(has_changed(base.inventory, head.inventory, file) for file in files if file):
-        return
+def _describe_kustomizations(base: Side, head: Side) -> Iterator[str]:
     inputs: set[str] = set()
     for source in head.inventory.sources:
         if source.matters:
@@ -195,7 +192,9 @@ def _describe_distant_edits(base: Side, head: Side, review: Review) -> Iterator[
     edits = []
     for path in sorted(inputs):
         if path.endswith("kustomization.yaml") and has_changed(base.inventory, head.inventory, path):
-            edits.append(f"{path} ({summarize_diff(diff_file(base, head, path).lines).text or 'comments'})")
+            edits.append(
+                f"{path} ({summarize_diff(diff_file(base, head, path).lines).text or 'see its diff'})"
+            )
     if edits:
         yield f"edits {format_list(edits, 2)}"
 
@@ -204,7 +203,7 @@ def _describe_unused(
     old: _Objects, new: _Objects, base: Side, head: Side
 ) -> Iterator[tuple[ChangeKind, str]]:
     """Describe the edits of models and servers that no agent uses, and so no agent's lines show."""
-    used = set()
+    used: set[tuple[str, str | None]] = set()
     for access in (*base.access, *head.access):
         for profile in access.profiles:
             if profile.document:

@@ -17,7 +17,7 @@ _MAX_VALUE_CHARS: Final = 100
 _SETTING: Final = re.compile(r"""([\w./"-]+)(?::(?: +|$)| += +)(.*)""")
 """Matches a key and its value in YAML, JSON or Terraform."""
 _NOTABLE: Final = re.compile(
-    r"(?i)url|host|endpoint|secret|image|(model|provider|default|cmd|command|args)$|auth|tls|rbac|ingress"
+    r"(?i)url|host|endpoint|secret|image|(model|provider|default|cmd|command|args)$|auth|tls|toolNames|rbac|ingress"
 )
 """Matches the names of the settings that say where data goes, what runs and who may call it."""
 _DEFINITION: Final = re.compile(

@@ -114,10 +114,10 @@ def _is_implied(change: Change, is_new: bool, by_topic: defaultdict[Topic, list[
         is_below = child is not change and f"{change.path}/".startswith(f"{child.path}/")
         if is_below and (child.kind is ChangeKind.REMOVED or (child.kind is ChangeKind.ADDED and is_minor)):
             return True
-    # The line about an edited server has its settings.
+    # The line about an edited server has its settings, unless its stricter redaction hides them.
     for edit in filter(_is_object_edit, by_topic[topics.DEPENDENCY]):
         if topic == topics.SETTING and not is_new and change.name.startswith(f"{edit.name}: "):
-            return True
+            return "not shown" not in "".join(edit.patches[0].lines)
     # The settings of a server come and go with it.
     if change.effect is Effect.NEUTRAL and topic != topics.DEFINITION:
         for server in by_topic[topics.SERVER]:

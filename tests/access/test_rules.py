@@ -143,7 +143,7 @@ def test_repaired_build_is_named_first(repo: Repository) -> None:
         "kustomization.yaml": {"resources": [*BASE], "namespace": "ops", "patches": [{"patch": "a: b"}]}
     }
     assert review(repo, broken, kustomization())["risky"]
-    assert "did not build before" in run("diff", cwd=repo.path).out.splitlines()[2]
+    assert "repairs the build" in run("diff", cwd=repo.path).out.splitlines()[2]
 
 
 @pytest.mark.oracle

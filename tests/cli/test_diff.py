@@ -230,6 +230,8 @@ def test_render_hint_appears_only_for_uncommitted_stale_output(repository: Path)
     unrendered = run("diff", "--offline", cwd=repository).out
     assert "2 agents are uncertain" in unrendered
     assert "run `kagent-render render`" in unrendered
+    findings = run("diff", "--offline", "-o", "json", cwd=repository).json["findings"]
+    assert [finding["agents"] for finding in findings] == [["team/critic", "team/lead"]]
     commit(repository, "not rendered")
     assert "hint: " not in run("diff", "HEAD~1", "HEAD", "--offline", cwd=repository).out
     render(repository)

@@ -199,3 +199,41 @@ def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, s
 )
 def test_direction_of_a_field(field: str, old: object, new: object, effect: str) -> None:
     assert [change.effect for change in compare_fields(old, new, f"spec.{field}")] == [effect]
+
+
+def test_dangerous_tools_are_named_first(repo: Repository) -> None:
+    names = ["get_run", "list_a", "list_b", "list_c", "add_user", "deleteUser"]
+    (finding,) = review(repo, {}, clerk(tools=[tool(toolNames=names)])).json["findings"]
+    assert "(deleteUser, add_user, " in finding["message"]
+
+
+def test_new_delegation_comes_before_its_findings(repo: Repository) -> None:
+    helper = {"helper.yaml": agent("helper", tools=[tool(toolNames=["erase"])])}
+    review(repo, helper, clerk(tools=[READ, {"type": "Agent", "agent": {"name": "helper"}}]))
+    assert read_review(repo)[1] == "  ~ lets clerk delegate to helper"
+
+
+def test_tool_that_moves_to_another_server_is_not_called_new(repo: Repository) -> None:
+    review(repo, {}, renamed_server("other.example", ("read", "write", "erase")))
+    assert read_review(repo)[1].endswith("; adds tools (erase)")
+
+
+def test_unknown_field_in_a_list_is_named(repo: Repository) -> None:
+    (finding,) = review(repo, {}, clerk(tools=[{**READ, "sudo": True}])).json["findings"]
+    assert finding["message"].endswith(" spec.declarative.tools.sudo")
+
+
+def test_unused_server_is_shown_without_its_login_and_passes(repo: Repository) -> None:
+    spec = {"url": "https://spare.example/mcp", "headersFrom": [{"name": "Authorization", "value": "tulip"}]}
+    result = review(repo, {}, {"spare.yaml": manifest("RemoteMCPServer", "spare", spec)})
+    headline, _, line = read_review(repo)
+    assert (result.status, headline) == (0, "No risk found · 1 unused model or server changes")
+    assert ("spare.example" in line, "tulip" in line) == (True, False)
+
+
+def test_broken_build_is_named_first(repo: Repository) -> None:
+    files = ["shared.yaml", "clerk.yaml"]
+    repo.review(
+        {"kustomization.yaml": {"resources": files}}, {"kustomization.yaml": {"resources": [*files, "no"]}}
+    )
+    assert read_review(repo)[1] == "  ~ breaks the build of ."

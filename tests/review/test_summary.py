@@ -2,7 +2,8 @@
 
 import pytest
 
-from kagent_render.review.summary import summarize_diff
+from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.summary import summarize_diff, summarize_files
 from kagent_render.review.textdiff import config_diff
 
 ENV = "env:\n- name: A\n  value: one\n- name: B\n  value: two\n"
@@ -36,3 +37,24 @@ def test_diff_is_kept_if_it_says_more(old: str, new: str) -> None:
     summary = summarize_diff(config_diff(old, new))
     assert not summary.is_complete
     assert "tulip" not in summary.text
+
+
+RELEASE = 'resource "helm_release" "main" {\n  chart = "kagent"\n}'
+AGENT = "apiVersion: v1\nkind: Agent\nmetadata:\n  namespace: shop\n  name: clerk"
+
+
+@pytest.mark.parametrize(
+    ("path", "old", "new", "text"),
+    [
+        ("a.tf", None, RELEASE, "installs kagent; adds helm_release main"),
+        ("a.tf", None, RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
+        ("a.tf", RELEASE, RELEASE.replace(" =", "   ="), "changes only whitespace"),
+        ("a.tf", 'password = "tulip"', 'password  = "tulips"', "changes password"),
+        ("a.yaml", "a:\n  b: 1", "a:\nb: 1", "adds b 1; removes a.b 1"),
+        ("a.yaml", None, AGENT, "adds Agent clerk"),
+        ("a.yaml", AGENT, None, "deletes Agent clerk"),
+    ],
+)
+def test_unread_file_is_summarized(path: str, old: str | None, new: str | None, text: str) -> None:
+    patch = Patch(path, ChangeKind.between(old, new), config_diff(old or "", new or ""))
+    assert summarize_files([patch]) == text
