@@ -30,6 +30,7 @@ _ALLOWED_ADDRESSES: Final = re.compile(
     r"loadBalancerSourceRanges"
     r"|annotation .*/((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
 )
+"""Matches the settings that list the addresses of allowed callers. An empty list admits everyone."""
 _BYPASS: Final = re.compile(
     r"(?is)[^=]*(skip.auth|trusted.ip|satisfy|enable-global-auth|funnel).*|.*=internet-facing"
 )
@@ -131,6 +132,9 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
             continue
         inside = graph.routes.trace(f"{name}.{namespace}.svc", namespace).objects
         hops = [*chain, *inside, *graph.routes.list_gateways(chain[-1])]
+        # A second Service for the same Pods bypasses the first one, and so its list of addresses.
+        if chain[0].ref.kind == "Service" and get_field(chain[0].value, "spec", "selector"):
+            hops = [hop for hop in hops if hop in chain or hop.ref.kind != "Service"]
         # If the Service is not in Git, any of the mesh policies in its namespace may select its Pods.
         guards = read_guards(environment, hops, [] if inside else graph.routes.find(namespace, "mesh policy"))
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
@@ -244,7 +248,10 @@ def read_guards(
         for name, value, step in _list_settings(hop, environment):
             shown = step._replace(text=f"{name} of {step.text}")
             if _ALLOWED_ADDRESSES.fullmatch(name):
-                guards.add(Guard(name, shown, freeze(re.findall(r'[^\s,"\[\]]+', value))))
+                # A route can have two Gateways, and the short list of one does not guard the other.
+                gateway = hop.ref.name if hop.ref.kind == "Gateway" else ""
+                if addresses := re.findall(r'[^\s,"\[\]]+', value):
+                    guards.add(Guard((name, gateway), shown, freeze(addresses)))
             elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
                 # Each of a list of middlewares is a guard.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
@@ -254,6 +261,8 @@ def read_guards(
     if environment.assumed.isdisjoint(hops):
         policies = [policy for policy in policies if policy not in environment.assumed]
     for policy in policies:
+        if get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true":
+            continue  # Istio only logs what it would have decided.
         guards.update(_list_features(policy, ("spec",)))
         if policy.ref.kind == "AuthorizationPolicy":  # Even one without rules denies all that is not allowed.
             guards.add(Guard("denies by default", step_at(policy, "kind")))

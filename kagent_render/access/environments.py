@@ -32,6 +32,8 @@ _OWN_CLUSTER: Final = "in-cluster"
 
 _Name = tuple[str, str, str | None, str | None]
 """An object's group, kind, name and namespace."""
+_LeftOut = dict[Source, set[Source]]
+"""Maps each source that a kustomization leaves out to its owners, which would deploy it if it were listed."""
 
 
 @dataclass(eq=False)
@@ -43,6 +45,7 @@ class Environment:
         stacks: The name of the stack of each of its sources.
         sources: The source of each of its objects.
         assumed: The objects that may not be deployed at all.
+        turned_off: Those of them that Flux would deploy, if a kustomization did not leave them out.
     """
 
     name: str
@@ -50,6 +53,7 @@ class Environment:
     sources: dict[Document, Source]
     assumed: set[Document]
     graph: ObjectGraph
+    turned_off: set[Document] = field(default_factory=set)
 
     @cached_property
     def rbac(self) -> Rbac:
@@ -75,7 +79,6 @@ class _Stack:
         objects: The objects that matter to agents.
         deployers: The names of its Flux and Argo CD objects.
         assumed: The objects that may not be deployed. They never displace those that are.
-        managers: The Flux or Argo CD sources that would deploy it, if a kustomization did not leave it out.
     """
 
     name: str
@@ -84,7 +87,6 @@ class _Stack:
     objects: dict[_Name, Document] = field(default_factory=dict)
     deployers: set[_Name] = field(default_factory=set)
     assumed: set[Document] = field(default_factory=set)
-    managers: set[Source] = field(default_factory=set)
 
     @property
     def is_loose(self) -> bool:
@@ -113,7 +115,8 @@ class _Stack:
 
 def find_environments(inventory: Inventory, find_project: Callable[[Source], str]) -> list[Environment]:
     """Return at least one environment. `find_project` gives the directory of a source's project, or ""."""
-    stacks = _list_stacks(inventory, find_project)
+    left_out = _find_left_out(inventory)
+    stacks = _list_stacks(inventory, find_project, left_out)
     counts = Counter(name for stack in stacks for name in (*stack.objects, *stack.deployers))
     has_destinations = len({stack.destination for stack in stacks} - {""}) > 1
     contested, common = [], []
@@ -125,7 +128,7 @@ def find_environments(inventory: Inventory, find_project: Callable[[Source], str
             common.append(stack)
 
     # Each contested stack needs one environment in which none of its objects is overridden.
-    environments, placed = [], set[_Stack]()
+    clusters, placed = [], set[_Stack]()
     for seed in contested:
         if seed in placed:
             continue
@@ -138,23 +141,44 @@ def find_environments(inventory: Inventory, find_project: Callable[[Source], str
             winners = stack.objects | winners
             if all(winners[name] is document for name, document in stack.objects.items()):
                 placed.add(stack)
-        environments.append(_assemble(seed.name, [*members, *common], inventory))
-    if len(environments) == 1:
-        environments[0].name = ""
-    return environments or [_assemble("", common, inventory)]
+        clusters.append([*members, *common])
+    clusters = clusters or [common]
+
+    environments = []
+    for members, sources in zip(clusters, _place_sources(clusters, left_out), strict=True):
+        name = members[0].name if len(clusters) > 1 else ""
+        environments.append(_assemble(name, members, sources, inventory))
+        for source in sources:
+            if any(map(_is_flux, left_out.get(source, ()))):
+                environments[-1].turned_off.update(source.objects)
+    return environments
 
 
-def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) -> list[_Stack]:
+def _place_sources(clusters: list[list[_Stack]], left_out: _LeftOut) -> list[set[Source]]:
+    """Return the sources of each cluster. What one cluster turns off must not seem to arrive in another."""
+    candidates = [{source for stack in members for source in stack.sources} for members in clusters]
+    placed = [sources - left_out.keys() for sources in candidates]
+    for source, owners in left_out.items():
+        possible = [index for index, sources in enumerate(candidates) if source in sources]
+        with_owner = [index for index in possible if owners & candidates[index]]
+        # An Application can name another cluster than its owner's, and must not vanish from both.
+        for index in with_owner or possible:
+            placed[index].add(source)
+    return placed
+
+
+def _list_stacks(
+    inventory: Inventory, find_project: Callable[[Source], str], left_out: _LeftOut
+) -> list[_Stack]:
     # Only these are always built, so other objects would make the result depend on the edit.
     start = [document for document in inventory.objects if is_primary(document) or is_installation(document)]
     relevant = set(inventory.graph.follow(start))
     stacks: dict[tuple[str, bool], _Stack] = {}
-    find_kustomization = cache(inventory.checkout.find_kustomization)
     directories = _find_loose_roots(inventory, relevant)
     for source in inventory.sources:
         root, destination = _name_root(source.chain[0], find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
-        is_assumed, managers = _check_left_out(source.chain[0], inventory, find_kustomization)
+        is_assumed = source in left_out
         places = [name, *parent_paths(name)] if source.chain[0].is_plain else []
         group = next((place for place in places if place in directories), name)
         stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
@@ -162,7 +186,6 @@ def _list_stacks(inventory: Inventory, find_project: Callable[[Source], str]) ->
         stack.sources[source] = name
         if is_assumed:
             stack.assumed.update(source.objects)
-            stack.managers.update(managers)
             continue
         deployer = source.definition
         if deployer and deployer.ref.name and (source.matters or deployer.ref.kind == "Kustomization"):
@@ -196,9 +219,13 @@ def _name(document: Document) -> _Name:
     return ref.group, ref.kind, ref.name, None if ref.kind.startswith("Cluster") else ref.namespace
 
 
+def _is_flux(source: Source) -> bool:
+    return source.definition is not None and source.definition.ref.kind == "Kustomization"
+
+
 def _name_root(root: Source, find_project: Callable[[Source], str]) -> str:
     # The Kustomizations of one Flux cluster are kept in one directory.
-    if root.definition and root.definition.ref.kind == "Kustomization":
+    if _is_flux(root):
         return posixpath.dirname(root.path).removesuffix("/flux-system") or "."
     return (root.is_plain and find_project(root)) or root.label
 
@@ -217,10 +244,27 @@ def read_destination(source: Source) -> str:
     return destination
 
 
+def _find_left_out(inventory: Inventory) -> _LeftOut:
+    find_kustomization = cache(inventory.checkout.find_kustomization)
+    builders: dict[Source, list[Source]] = {}
+    for source in inventory.sources:
+        is_left_out, found = _check_left_out(source.chain[0], inventory, find_kustomization)
+        if is_left_out:
+            builders[source] = found
+    # An application that is turned off can leave out files of its own. They have the same owners as it has.
+    left_out = {}
+    for source in builders:
+        above = [source]
+        for inner in above:
+            above += [builder for builder in builders.get(inner, ()) if builder not in above]
+        left_out[source] = set(above) - builders.keys()
+    return left_out
+
+
 def _check_left_out(
     root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]
 ) -> tuple[bool, list[Source]]:
-    """Return whether a kustomization leaves a source out, and the sources that deploy that kustomization.
+    """Return whether a kustomization leaves a source out, and the sources that build that kustomization.
 
     It must be beside the source, or up to two directories above.
     """
@@ -228,28 +272,29 @@ def _check_left_out(
         neighbor = find_kustomization(directory)
         if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
             continue
-        managers = []
+        builders = []
         for source in inventory.sources:
-            if source.definition and source.chain[0] is not root and neighbor in source.inputs:
-                managers.append(source)
+            if neighbor in source.inputs and source.chain[0] is not root:
+                builders.append(source)
         if root.is_plain and depth == 0:
-            return True, managers
+            return True, builders
         # An overlay or an Application may be applied by hand, unless Flux or Argo CD manages its place.
-        if managers:
-            return root.path not in managers[0].inputs, managers
+        for builder in builders:
+            if builder.definition:
+                return root.path not in builder.inputs, builders
     return False, []
 
 
-def _assemble(name: str, members: Sequence[_Stack], inventory: Inventory) -> Environment:
-    """Combine stacks. If several define an object, the first one wins."""
+def _assemble(
+    name: str, members: Sequence[_Stack], sources: set[Source], inventory: Inventory
+) -> Environment:
+    """Combine the given `sources` of some stacks. If several stacks define an object, the first one wins."""
     environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
-    sources = {source for stack in members for source in stack.sources}
     for stack in sorted(members, key=lambda member: bool(member.assumed) and not member.objects):
-        # What one cluster turns off must not seem to arrive in all the others.
-        if stack.managers and stack.managers.isdisjoint(sources):
-            continue
-        environment.stacks |= stack.sources
-        for source in stack.sources:
+        for source, stack_name in stack.sources.items():
+            if source not in sources:
+                continue
+            environment.stacks[source] = stack_name
             for document in source.objects if source.is_built else ():
                 is_overridden = _name(document) in defined and _name(document) in stack.objects
                 if not is_overridden and document not in environment.sources:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
@@ -30,6 +29,7 @@ from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.references import is_agent, is_installation
+from kagent_render.sources.substitution import list_variables
 
 
 @dataclass(eq=False)
@@ -84,12 +84,28 @@ def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
         # A server that was accepted while idle must not excuse the first agent that uses it.
         more = {NOT_IN_USE} if profile.is_unused else set()
         if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
-            # Turning an application off leaves its files behind. They cannot be applied without Flux's
-            # variables, so `ui.${DOMAIN}` is not a new host.
-            if not grant.tool_power and re.search(r"\$\{\w+\}", repr(grant.value)):
+            if _needs_flux(grant, profile.environment):
                 continue
             more.add(MAY_NOT_BE_DEPLOYED)
         yield replace(grant, assumptions=grant.assumptions | more) if more else grant
+
+
+def _needs_flux(grant: Grant, environment: Environment) -> bool:
+    """Return whether a grant has a variable that Flux would substitute if its file were not turned off.
+
+    Turning an application off leaves its files behind, and their `ui.${DOMAIN}` is not a new host.
+    """
+    # `show` lists the abilities of such files, so the gate must count them too.
+    if grant.tool_power:
+        return False
+    compared = [grant.value, grant.scope, *((guard.value, guard.admits) for guard in grant.guards)]
+    names = list_variables(repr(compared).lower())  # Hosts are compared in lower case.
+    for step in grant.path:
+        if step.document in environment.turned_off and names & list_variables(
+            repr(step.document.value).lower()
+        ):
+            return True
+    return False
 
 
 def evaluate(

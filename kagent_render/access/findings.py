@@ -119,7 +119,8 @@ def _match_environments(
         return (
             _measure_overlap(stacks[old], stacks[new]),
             _measure_overlap(files[old], files[new]),
-            old.grant_set == new.grant_set if base[1:] else True,
+            # Comparing all grants is slow, and a single pair needs no rank.
+            len(base) == len(head) == 1 or old.grant_set == new.grant_set,
             names.ratio(),
         )
 

@@ -218,11 +218,16 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
         for _, url, step in receivers:
             connection = Connection(url, namespace, step, tokens=[_CONVERSATIONS])
             yield from _send(connection, profile.environment) if url else ()
-        # Upgrades add and remove such switches, so only one that is turned on counts.
         for name, value, step in installation.find("insecure"):
-            tls = [Guard("tls", step._replace(text=f"TLS for {name.removesuffix('insecure')}"))]
-            guards = frozenset(tls if value.lower() == "false" else ())
-            yield Grant(name, "kagent's controller", "", (step,), guards=guards, is_only_guards=True)
+            # A variable, an argument and a key of its ConfigMap are the same switch.
+            peer = re.sub("^(variable|argument)|insecure$", "", name)
+            has_tls = value.lower() in ("false", "0")
+            if peer.startswith("otel"):
+                # The chart turns these on by default and renames them in upgrades, so only an edit counts.
+                guards = frozenset([Guard("tls", step._replace(text=f"TLS for {peer}"))] if has_tls else ())
+                yield Grant(peer, "kagent's controller", "", (step,), guards=guards, is_only_guards=True)
+            elif not has_tls:
+                yield Grant(peer, "kagent's controller", f"connects to {peer} without verified TLS", (step,))
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):

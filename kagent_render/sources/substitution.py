@@ -192,7 +192,10 @@ def _mark(problem: str, name: str = "", operator: str = "") -> str:
 
 
 def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldPath = ()) -> Any:
-    """Replace each marker in `value` with `${NAME...}`, and add its field and message to `found`."""
+    """Replace each marker in `value` with `${NAME...}`, and add its field and message to `found`.
+
+    If the expression has a default or another operator, a digest of that follows the dots.
+    """
     if isinstance(value, str):
         found.extend((path, problem) for problem in read_markers(value))
         return _MARKER.sub(r"${\2...\3}", value)

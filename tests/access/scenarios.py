@@ -683,13 +683,50 @@ def parameters(**settings: str) -> Json:
     return argo(source=chart | {"helm": {"parameters": listed}})
 
 
-def switched_application(*resources: str) -> Json:
-    """Return two Flux clusters. Only dev has a route, with a variable, and an administrator's role."""
-    variables = "postBuild: {substitute: {DOMAIN: example.com}}\n  path"
-    clusters = rewritten(flux_clusters(dev="dev", prod="prod"), path=variables)
-    application = route(host="chat.${DOMAIN}")["route.yaml"] + "---\n" + to_yaml([ADMIN])
-    dev = {"envs/dev/ui.yaml": application, "envs/dev/kustomization.yaml": {"resources": [*BASE, *resources]}}
-    return dict.fromkeys(BASE) | environments(dev=VIEW, prod=VIEW) | clusters | dev if resources else dev
+def dev_lists(*more: str) -> Json:
+    return {"envs/dev/kustomization.yaml": {"resources": [*BASE, *more]}}
+
+
+def in_dev(originals: Json) -> Json:
+    return {f"envs/dev/{path}": text for path, text in originals.items()}
+
+
+def turning_off(application: Json, *left_out: str) -> Scenario:
+    """Remove a directory from the kustomization of one of two Flux clusters, but keep its files."""
+    listed = {"kustomization.yaml": {"resources": [path for path in application if path not in left_out]}}
+    directory = {f"envs/dev/app/{path}": text for path, text in (application | listed).items()}
+    return FLUX_FLEET | directory | dev_lists("app"), dev_lists()
+
+
+def argo_hub() -> Json:
+    """Return an Application of Applications that leaves out the one for the cluster `prod`."""
+    hub: Json = {"apps/kustomization.yaml": {"resources": ["dev.yaml"]}}
+    for file, path, cluster in (
+        ("root", "apps", "in-cluster"),
+        ("apps__dev", "envs/dev", "dev"),
+        ("apps__prod", "envs/prod", "prod"),
+    ):
+        spec = {"source": FLEET | {"path": path}, "destination": {"name": cluster, "namespace": "ops"}}
+        hub |= files(
+            **{file: manifest("Application", f"argocd/{cluster}", "argoproj.io/v1alpha1", spec=spec)}
+        )
+    return NO_BASE | environments(dev=VIEW, prod=VIEW) | hub
+
+
+def balancer_for(*addresses: str) -> Json:
+    return balancer(type="LoadBalancer", loadBalancerSourceRanges=addresses)
+
+
+def two_gateways(first: str, second: str) -> Json:
+    """Return a route to the UI from two Gateways, each with its allowed addresses."""
+    rules = [{"backendRefs": [{"name": "kagent-ui"}]}]
+    objects = custom(
+        "HTTPRoute", "kagent/chat", GATEWAY, parentRefs=[{"name": "a"}, {"name": "b"}], rules=rules
+    )
+    for name, addresses in (("a", first), ("b", second)):
+        annotations = {"service.beta.kubernetes.io/load-balancer-source-ranges": addresses}
+        objects |= custom("Gateway", f"kagent/{name}", GATEWAY, infrastructure={"annotations": annotations})
+    return objects
 
 
 def chain_of_aliases(length: int) -> Json:
@@ -742,6 +779,16 @@ UNUSED_SERVERS = files(
 )
 NO_BASE: Json = dict.fromkeys(BASE)
 DEV_IS_ADMIN = NO_BASE | environments(dev=ADMIN, prod=VIEW)
+FLUX_FLEET = (
+    NO_BASE
+    | environments(dev=VIEW, prod=VIEW)
+    | dev_lists()
+    | rewritten(
+        flux_clusters(dev="dev", prod="prod"), path="postBuild: {substitute: {DOMAIN: example.com}}\n  path"
+    )
+)
+VARIABLE_ROUTE = route(host="chat.${DOMAIN}")
+OFFICE_ONLY = rewritten(pod(), ports="type: LoadBalancer\n  loadBalancerSourceRanges: [10.0.0.1/32]\n  ports")
 TWO_CLUSTERS = application_set(dev="dev", prod="prod")
 METRICS = custom("Service", "ops/metrics", "v1", selector={"app": "tools"}, ports=[{"port": 9090}])
 ALB_SCHEME = "alb.ingress.kubernetes.io/scheme"
@@ -777,6 +824,11 @@ OTHER_HIDDEN = "Help.\U000e0042"
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
+        "role in a left-out Application for another cluster": (argo_hub(), environments(prod=ADMIN)),
+        "left-out agent with a variable in its login": (
+            FLUX_FLEET | in_dev(hosted()),
+            in_dev(files(more=agent(uses("find", headersFrom=header("${DOMAIN}")), name="new"))),
+        ),
         "stronger role": ({}, files(roles=ADMIN)),
         "another verb": (files(roles=ADMIN) | tools("k8s_scale"), tools("k8s_scale k8s_delete_resource")),
         "another namespace": (files(roles=binding("a/x", "edit")), files(more=binding("b/x", "edit"))),
@@ -946,6 +998,17 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "switch that the chart writes only if TLS is off": (
+            controller(GATEWAY_INSECURE="true"),
+            controller(GATEWAY_INSECURE="true", SUBSTRATE_ATE_API_INSECURE="true"),
+        ),
+        "collector's TLS turned off by a variable": (
+            controller(OTEL_INSECURE="False"),
+            rewritten(
+                controller(OTEL_INSECURE="False"),
+                envFrom="env: [{name: OTEL_INSECURE, value: 'true'}]\n        envFrom",
+            ),
+        ),
         "controller's TLS turned off": (
             controller(GATEWAY_INSECURE="false"),
             controller(GATEWAY_INSECURE="true"),
@@ -1385,6 +1448,30 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "left-out route for envsubst": (kustomization(), VARIABLE_ROUTE),
+        "left-out route with a variable under Argo CD": (argo() | kustomization(), VARIABLE_ROUTE),
+        "left-out route with a variable in its name only": (
+            FLUX_FLEET,
+            in_dev(rewritten(route(), **{"name: chat": "name: ${DOMAIN}"})),
+        ),
+        "second load balancer opened": (
+            OFFICE_ONLY | balancer_for("10.0.0.1/32", "10.0.0.2/32"),
+            balancer_for("0.0.0.0/0"),
+        ),
+        "second Gateway opened": (
+            two_gateways("10.0.0.1", "10.0.0.1,10.0.0.2"),
+            two_gateways("10.0.0.1", "0.0.0.0/0"),
+        ),
+        "empty list of addresses": (balancer_for("10.0.0.1/32"), balancer_for()),
+        "mesh policy as a dry run": (
+            mesh_rules(callers("a")),
+            rewritten(mesh_rules(callers("a")), spec="  annotations: {istio.io/dry-run: 'true'}\nspec"),
+        ),
+        "one of two mesh policies widened": (
+            mesh_rules(callers("a")) | mesh_rules(callers("a", "b"), name="more"),
+            mesh_rules({}, name="more"),
+        ),
+        "fewer rules of an unknown policy": (route() | policy(rules=["a", "b"]), policy(rules=["a"])),
         "one more allowed caller": (mesh_rules(callers("a")), mesh_rules(callers("a", "b"))),
         "one more allow rule": (mesh_rules(callers("a")), mesh_rules(callers("a"), {})),
         "allow rule without its condition": (
@@ -1415,10 +1502,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
             ingress(inbound_cidrs="10.0.0.1"),
         ),
         "route through many hops": (chain_of_aliases(9), route("kagent/hop-8")),
-        "application turned on": (
-            switched_application("ui.yaml") | switched_application(),
-            {"envs/dev/kustomization.yaml": {"resources": [*BASE, "ui.yaml"]}},
-        ),
+        "application turned on": (FLUX_FLEET | in_dev(VARIABLE_ROUTE), dev_lists("route.yaml")),
         "route to the UI": ({}, route()),
         "the chart's route": ({}, files(route=manifest("HTTPRoute", "kagent/kagent-ui", GATEWAY, spec={}))),
         "route to the API": (controller(), route("kagent/kagent-controller")),
@@ -1697,6 +1781,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "empty list of addresses",
     "one more allowed caller",
     "one more allow rule",
     "allow rule without its condition",
@@ -1727,12 +1812,29 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "application turned off with a default": turning_off(route(host="chat.${DOMAIN:=example.org}")),
+    "application turned off with a variable path": turning_off(
+        route(matches=[{"path": {"value": "/${DOMAIN}"}}])
+    ),
+    "application turned off with a variable login": turning_off(ingress(auth_url="https://login.${DOMAIN}")),
+    "application turned off with a leftover": turning_off(route() | files(old=ADMIN), "old.yaml"),
+    "environment split in two": (route() | files(a__new=agent(name="new")), files(b__new=agent(name="new"))),
+    "two environments merged": (
+        NO_BASE
+        | environments(dev=VIEW)
+        | {"envs/dev/roles.yaml": None}
+        | tenant_clusters(a="shop", b="bank"),
+        rewritten(tenant_clusters(b="bank"), apps="bank"),
+    ),
     "remote server left without its agent": (controller() | hosted(), files(agent=agent())),
     "edit behind an idle remote server": (
         controller() | unknown() | files(agent=agent()),
         unknown(args=["-x"]),
     ),
-    "application turned off in one cluster": (switched_application("ui.yaml"), switched_application()),
+    "application turned off in one cluster": (
+        FLUX_FLEET | in_dev(VARIABLE_ROUTE | files(more=ADMIN)) | dev_lists("route.yaml", "more.yaml"),
+        dev_lists(),
+    ),
     "image tag and license in parameters": (
         parameters(image__tag="1", licenseKey="$KEY"),
         parameters(image__tag="2", licenseKey="none"),
