@@ -698,19 +698,24 @@ def turning_off(application: Json, *left_out: str) -> Scenario:
     return FLUX_FLEET | directory | dev_lists("app"), dev_lists()
 
 
+def argo_application(name: str, path: str, cluster: str = "in-cluster") -> Json:
+    spec = {"source": FLEET | {"path": path}, "destination": {"name": cluster, "namespace": "ops"}}
+    return manifest("Application", f"argocd/{name}", "argoproj.io/v1alpha1", spec=spec)
+
+
 def argo_hub() -> Json:
     """Return an Application of Applications that leaves out the one for the cluster `prod`."""
-    hub: Json = {"apps/kustomization.yaml": {"resources": ["dev.yaml"]}}
-    for file, path, cluster in (
-        ("root", "apps", "in-cluster"),
-        ("apps__dev", "envs/dev", "dev"),
-        ("apps__prod", "envs/prod", "prod"),
-    ):
-        spec = {"source": FLEET | {"path": path}, "destination": {"name": cluster, "namespace": "ops"}}
-        hub |= files(
-            **{file: manifest("Application", f"argocd/{cluster}", "argoproj.io/v1alpha1", spec=spec)}
-        )
-    return NO_BASE | environments(dev=VIEW, prod=VIEW) | hub
+    hub = files(
+        root=argo_application("root", "apps"),
+        apps__dev=argo_application("dev", "envs/dev", "dev"),
+        apps__prod=argo_application("prod", "envs/prod", "prod"),
+    )
+    return (
+        NO_BASE
+        | environments(dev=VIEW, prod=VIEW)
+        | hub
+        | {"apps/kustomization.yaml": {"resources": ["dev.yaml"]}}
+    )
 
 
 def balancer_for(*addresses: str) -> Json:
@@ -738,10 +743,8 @@ def chain_of_aliases(length: int) -> Json:
     return files(aliases=aliases)
 
 
-def mesh_rules(*rules: Json, action: str = "ALLOW", name: str = "callers") -> Json:
-    return custom(
-        "AuthorizationPolicy", f"ops/{name}", "security.istio.io/v1", action=action, rules=list(rules)
-    )
+def mesh_rules(*rules: Json, name: str = "callers", **spec: Any) -> Json:
+    return custom("AuthorizationPolicy", f"ops/{name}", "security.istio.io/v1", rules=list(rules), **spec)
 
 
 def callers(*names: str, key: str = "principals") -> Json:
@@ -788,6 +791,8 @@ FLUX_FLEET = (
     )
 )
 VARIABLE_ROUTE = route(host="chat.${DOMAIN}")
+LEFT_OUT_ADMIN = kustomization() | files(more=binding("more", "cluster-admin"))
+TOOLS_SERVICE = {"kind": "Service", "name": "tools"}
 OFFICE_ONLY = rewritten(pod(), ports="type: LoadBalancer\n  loadBalancerSourceRanges: [10.0.0.1/32]\n  ports")
 TWO_CLUSTERS = application_set(dev="dev", prod="prod")
 METRICS = custom("Service", "ops/metrics", "v1", selector={"app": "tools"}, ports=[{"port": 9090}])
@@ -824,6 +829,28 @@ OTHER_HIDDEN = "Help.\U000e0042"
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
+        "left-out role, now in a build that fails": (
+            LEFT_OUT_ADMIN | argo() | kustomization("missing.yaml"),
+            kustomization("missing.yaml", "extra/role.yaml") | files(extra__role=ADMIN),
+        ),
+        "left-out role, now applied by hand": (LEFT_OUT_ADMIN, files(manual__role=ADMIN)),
+        "left-out role, now in an Application": (
+            LEFT_OUT_ADMIN,
+            files(app=argo_application("roles", "manual"), manual__role=ADMIN),
+        ),
+        "left-out role listed": (LEFT_OUT_ADMIN, kustomization("more.yaml")),
+        "left-out role listed under a root Application": (
+            LEFT_OUT_ADMIN | argo() | files(root=argo_application("root", "argo")),
+            kustomization("more.yaml"),
+        ),
+        "left-out role for the second of two clusters": (
+            NO_BASE
+            | environments(dev=VIEW)
+            | dev_lists()
+            | tenant_clusters(a="shop", b="ops")
+            | in_dev(rewritten(pod(), **{"tools.ops": "tools"})),
+            in_dev(files(more=ADMIN)),
+        ),
         "role in a left-out Application for another cluster": (argo_hub(), environments(prod=ADMIN)),
         "left-out agent with a variable in its login": (
             FLUX_FLEET | in_dev(hosted()),
@@ -998,6 +1025,14 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "Secret of an idle remote server": (
+            controller() | UNUSED_SERVERS,
+            rewritten(UNUSED_SERVERS, token="other"),
+        ),
+        "second collector's TLS turned off": (
+            controller(OTEL_LOGS_INSECURE="true", OTEL_TRACES_INSECURE="false"),
+            controller(OTEL_LOGS_INSECURE="true", OTEL_TRACES_INSECURE="true"),
+        ),
         "switch that the chart writes only if TLS is off": (
             controller(GATEWAY_INSECURE="true"),
             controller(GATEWAY_INSECURE="true", SUBSTRATE_ATE_API_INSECURE="true"),
@@ -1214,6 +1249,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
+        "image of an idle server": (controller() | UNUSED_SERVERS, rewritten(UNUSED_SERVERS, orders="other")),
+        "command of the catalog in an unknown agent": (
+            files(agent=byo()),
+            files(agent=byo(cmd="/tool-server")),
+        ),
         "remote server registered with kagent": (controller(), IDLE_REMOTE),
         "host from another Flux variable": (variable_host("DB"), variable_host("OTHER")),
         "another default of a Flux variable": (
@@ -1448,6 +1488,60 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "login proxy behind a second load balancer": (
+            login_proxy("--email-domain=a.example")
+            | custom(
+                "Service", "kagent/outside", "v1", type="LoadBalancer", selector={"app": "oauth2-proxy"}
+            ),
+            login_proxy(),
+        ),
+        "mesh login behind a second load balancer": removal(
+            controller()
+            | custom(
+                "Service", "kagent/outside", "v1", type="LoadBalancer", selector={"app": "kagent-controller"}
+            ),
+            istio_login("kagent", {"app": "kagent-controller"}),
+        ),
+        "fewer addresses, but no login": (
+            ingress(whitelist_source_range="10.0.0.1,10.0.0.2", auth_type="basic"),
+            ingress(whitelist_source_range="10.0.0.1"),
+        ),
+        "mesh policy moved to one port": (
+            mesh_rules(callers("a"), targetRefs=[TOOLS_SERVICE]),
+            mesh_rules(callers("a"), targetRefs=[TOOLS_SERVICE | {"sectionName": "metrics"}]),
+        ),
+        "allow rule without its source": (mesh_rules(callers("a")), mesh_rules({"from": [{}]})),
+        "mesh TLS dropped for one port": (
+            custom(
+                "PeerAuthentication",
+                "ops/tls",
+                "security.istio.io/v1",
+                portLevelMtls={"80": {"mode": "STRICT"}},
+            ),
+            custom(
+                "PeerAuthentication",
+                "ops/tls",
+                "security.istio.io/v1",
+                portLevelMtls={"80": {"mode": "STRICT"}, "81": {"mode": "DISABLE"}},
+            ),
+        ),
+        "policy of the first Service behind a route": removal(
+            controller() | route("kagent/kagent-controller"),
+            policy(targetRefs=[{"kind": "Service", "name": "kagent-controller"}], **JWT),
+        ),
+        "left-out route to a Gateway with a variable": (
+            FLUX_FLEET
+            | in_dev(
+                files(
+                    gateway=annotate(
+                        manifest("Gateway", "kagent/inside", GATEWAY),
+                        {"example.com/auth-snippet": "$${host}"},
+                    )
+                )
+            )
+            | dev_lists("gateway.yaml"),
+            in_dev(route()),
+        ),
         "left-out route for envsubst": (kustomization(), VARIABLE_ROUTE),
         "left-out route with a variable under Argo CD": (argo() | kustomization(), VARIABLE_ROUTE),
         "left-out route with a variable in its name only": (
@@ -1812,6 +1906,21 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "fewer callers under an explicit action": (
+        mesh_rules(callers("a", "b"), action="ALLOW"),
+        mesh_rules(callers("a"), action="ALLOW"),
+    ),
+    "switch repeated in a variable": (
+        controller(API_INSECURE="true"),
+        rewritten(
+            controller(API_INSECURE="true"),
+            envFrom="env: [{name: API_INSECURE, value: 'true'}]\n        envFrom",
+        ),
+    ),
+    "second load balancer behind the same mesh policy": (
+        OFFICE_ONLY | mesh_rules(callers("a"), selector={"matchLabels": {"app": "tools"}}),
+        balancer_for("10.0.0.1/32"),
+    ),
     "application turned off with a default": turning_off(route(host="chat.${DOMAIN:=example.org}")),
     "application turned off with a variable path": turning_off(
         route(matches=[{"path": {"value": "/${DOMAIN}"}}])
