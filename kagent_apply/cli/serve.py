@@ -118,24 +118,28 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
 
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
     style, had_terminal = settings.log_format, sys.stderr.isatty()
-    with logging_to(sys.stderr, settings.log_level, style):
+
+    def on_start() -> None:
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
-        with (
-            open_replacements(mcp) as servers,
-            serve(settings, on_start=signals.mark_serving, mcp_servers=servers) as server,
-        ):
-            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME", server.http_url)
-            _LOGGER.info("ready on %s", server.address)
-            while (number := signals.next()) == signal.SIGHUP:
-                if had_terminal and not sys.stderr.isatty():
-                    break  # This SIGHUP means that the terminal was closed.
-                _LOGGER.info("SIGHUP: reloading")
-                server.reload()
-            _LOGGER.info("%s: draining requests; press Ctrl-C again to exit now", signal.Signals(number).name)
-            drained = server.drain()
-            outcome = "all requests finished" if drained else "unfinished operations will resume on restart"
-            _LOGGER.info("stopped: %s", outcome)
-            return drained
+        signals.mark_serving()
+
+    with (
+        logging_to(sys.stderr, settings.log_level, style),
+        open_replacements(mcp) as servers,
+        serve(settings, on_start=on_start, mcp_servers=servers) as server,
+    ):
+        _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME", server.http_url)
+        _LOGGER.info("ready on %s", server.address)
+        while (number := signals.next()) == signal.SIGHUP:
+            if had_terminal and not sys.stderr.isatty():
+                break  # This SIGHUP means that the terminal was closed.
+            _LOGGER.info("SIGHUP: reloading")
+            server.reload()
+        _LOGGER.info("%s: draining requests; press Ctrl-C again to exit now", signal.Signals(number).name)
+        drained = server.drain()
+        outcome = "all requests finished" if drained else "unfinished operations will resume on restart"
+        _LOGGER.info("stopped: %s", outcome)
+        return drained
 
 
 def _load_settings(

@@ -123,6 +123,7 @@ def startup_error(*args: str) -> str:
     """Run `serve` with unusable settings and return the error output."""
     done = call("serve", *DEFAULT_FLAGS, *args)
     assert done.status == 2, done.err
+    assert '"serving"' not in done.err, "a server that cannot start must not log that it is serving"
     return done.err[done.err.index("error: ") :]
 
 
