@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import sys
 import textwrap
 from collections.abc import Iterator, Sequence
@@ -33,6 +34,7 @@ from kagent_render.sources.edits import FileEdit, write_edits
 _NO_FIX = (
     "No fix applies. The roles of servers outside the catalog are never edited; see `kagent-render show`."
 )
+_TEXT_COLUMN = 11
 _JSON_KEYS = ("name", "removes", "narrows", "breaks", "limits", "prune", "notes")
 
 
@@ -85,9 +87,9 @@ def command(
         lines += (f"Edited {printable(os.path.relpath(edit.path))}" for edit in edits)
         lines += ["Run `kagent-render render` to update the locks."] if base.has_projects else []
     elif fixes and not names:
-        lines.append("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
+        lines += _wrap("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
     else:
-        lines.append("Nothing was written." if edits or skipped else _NO_FIX)
+        lines += _wrap("Nothing was written." if edits or skipped else _NO_FIX)
 
     patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
     if options.format == "json":
@@ -128,11 +130,17 @@ def _format_fix(fix: Fix, style: Style, verbose: bool) -> Iterator[str]:
     rows["Prune"] = [
         f"{binding} keeps its access until you or your deployer delete it" for binding in fix.prune
     ]
-    yield f"{style.bold(fix.name)}: {RECIPES[fix.name].summary}"
+    title = _wrap(f"{fix.name}: {RECIPES[fix.name].summary}")
+    yield "\n".join(title).replace(fix.name, style.bold(fix.name), 1)
     for label, texts in (rows | {"Note": fix.notes}).items():
         heading = label
         for text in texts:
-            for line in textwrap.wrap(printable(text), 99, break_on_hyphens=False):
-                yield f"  {style.dim(heading.ljust(9))}{line}"
+            for line in _wrap(printable(text), _TEXT_COLUMN):
+                yield f"  {style.dim(heading.ljust(_TEXT_COLUMN - 2))}{line}"
                 heading = ""
     yield ""
+
+
+def _wrap(text: str, indent: int = 0) -> list[str]:
+    width = max(shutil.get_terminal_size((110, 0)).columns - indent, 20)
+    return textwrap.wrap(text, width, break_on_hyphens=False, break_long_words=False)

@@ -27,14 +27,27 @@ def list_agents(accesses: Sequence[Access]) -> Iterator[tuple[str, Profile]]:
         )
 
 
-def list_abilities(accesses: Sequence[Access]) -> Reach:
-    """Return the abilities that need no approval."""
+def list_abilities(accesses: Sequence[Access], *, with_approval: bool = False) -> Reach:
+    """Return the abilities that need no approval, and with `with_approval` also those that do."""
     reach: Reach = defaultdict(set)
     for agent, profile in list_agents(accesses):
         for tool, power in profile.list_tool_powers():
-            if power.is_shown and not tool.needs_approval:
+            if power.is_shown and (with_approval or not tool.needs_approval):
                 reach[power.ability.value, agent].add(power.namespace)
     return reach
+
+
+def compare_abilities(
+    base: Sequence[Access], head: Sequence[Access]
+) -> tuple[dict[str, list[str]], dict[str, list[str]]]:
+    """Return the agents that lose each ability, and those that keep it in fewer namespaces."""
+    before, after = list_abilities(base), list_abilities(head)
+    remaining = list_abilities(head, with_approval=True)
+    for key, namespaces in list_abilities(base, with_approval=True).items():
+        # An ability that always needed approval is lost only where an approved call no longer works.
+        if key not in before:
+            before[key], after[key] = namespaces, remaining[key]
+    return compare_reach(before, after)
 
 
 def list_working_tools(accesses: Sequence[Access]) -> Reach:

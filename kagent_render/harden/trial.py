@@ -129,7 +129,7 @@ class Fix:
     Attributes:
         result: The edited repository, or None if there was nothing to edit or no edit worked.
         skipped: Why each of the other targets was not fixed.
-        removes: For each ability, the agents that no longer have it without approval.
+        removes: For each ability, the agents that lose it or now need approval for it.
         narrows: The same, for the agents that keep it in fewer namespaces.
         breaks: For each tool, the agents for which it stops working.
         limits: The same, for the agents for which it works in fewer namespaces.
@@ -316,7 +316,7 @@ def _count_bindings(version: Version, labels: Collection[str]) -> Counter[str]:
 
 def _record_effects(fix: Fix, base: Version, head: Version) -> None:
     fix.result, versions, labels = head, (base.access, head.access), _list_built(head)
-    fix.removes, fix.narrows = effects.compare_reach(*map(effects.list_abilities, versions))
+    fix.removes, fix.narrows = effects.compare_abilities(*versions)
     fix.breaks, fix.limits = effects.compare_reach(*map(effects.list_working_tools, versions))
     fix.prune = sorted(_count_bindings(base, labels) - _count_bindings(head, labels))
     bypassing = []

@@ -70,6 +70,20 @@ def test_list_ranks_fixes_and_writes_nothing(repo: Repository) -> None:
     assert (fixes[0]["prune"], read(repo)) == (["clusterrolebinding/admin"], before)
 
 
+def test_abilities_that_needed_approval_are_listed(repo: Repository) -> None:
+    harden(repo, OPEN, "approvals")
+    assert repo.run("harden").json["fixes"][0]["removes"]["change-cluster"] == ["ops/medic"]
+    fix = repo.run("harden", "--edit-in", "shop").json["fixes"][0]
+    assert (fix["removes"], fix["narrows"]["change-cluster"]) == ({}, ["ops/medic"])
+
+
+def test_list_fits_the_terminal(repo: Repository) -> None:
+    repo.write(OPEN)
+    narrow, wide = (run("harden", cwd=repo.path, env={"COLUMNS": width}).out for width in ("50", "200"))
+    assert max(map(len, narrow.splitlines())) <= 50
+    assert narrow.split() == wide.split()
+
+
 def test_dry_run_prints_a_patch_that_git_applies(repo: Repository) -> None:
     repo.write(OPEN)
     repo.write({"fix.patch": run("harden", "read-only", "--dry-run", cwd=repo.path).out})
