@@ -13,6 +13,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from xdist.scheduler import LoadFileScheduling
 
+from tests.forked_render import serve_program
 from tests.support import memory_directory
 
 # Disable Hypothesis's timing checks, which fail on a busy machine.
@@ -103,6 +104,13 @@ def isolated_cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         yield
+
+
+@pytest.fixture(scope="session")
+def forked_render() -> Iterator[Path]:
+    """Return a `kagent-render` that starts quickly, for shell scripts that call it often."""
+    with serve_program() as program:
+        yield program
 
 
 @pytest.fixture

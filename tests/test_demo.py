@@ -23,14 +23,14 @@ PROGRAM = f'#!/bin/sh\nexec "{sys.executable}" -m kagent_apply.cli.main "$@"\n'
 
 
 @contextmanager
-def demo(directory: Path, script: str) -> Iterator[subprocess.Popen[str]]:
+def demo(directory: Path, script: str, renderer: Path) -> Iterator[subprocess.Popen[str]]:
     """Start the demo in a new process group, with `script` in place of kagent-apply."""
     programs, left = directory / "programs", directory / "left"
     programs.mkdir()
     left.mkdir()
     (programs / "kagent-apply").write_text(script)
     (programs / "kagent-apply").chmod(0o755)
-    (programs / "kagent-render").symlink_to(find_program("kagent-render"))
+    (programs / "kagent-render").symlink_to(renderer)
     (programs / "python").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
     (programs / "python").chmod(0o755)
     command = [str(REPOSITORY / "examples/demo.sh"), str(programs)]
@@ -59,7 +59,7 @@ def is_alive(group: int) -> bool:
 
 
 def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) -> None:
-    with demo(tmp_path, PROGRAM) as running:
+    with demo(tmp_path, PROGRAM, Path(find_program("kagent-render"))) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
     assert "can now read Secrets in all namespaces, without approval" in output.partition("# Compile")[0]
@@ -79,8 +79,8 @@ def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) 
     assert cleaned_up(running, tmp_path)
 
 
-def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
-    with demo(tmp_path, PROGRAM) as running:
+def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path, forked_render: Path) -> None:
+    with demo(tmp_path, PROGRAM, forked_render) as running:
         assert running.stdout is not None
         for line in running.stdout:
             if line.startswith("Starting "):
@@ -91,8 +91,8 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
     assert cleaned_up(running, tmp_path)
 
 
-def test_server_startup_error_is_shown(tmp_path: Path) -> None:
-    with demo(tmp_path, "#!/bin/sh\necho out of order >&2\nexit 2\n") as running:
+def test_server_startup_error_is_shown(tmp_path: Path, forked_render: Path) -> None:
+    with demo(tmp_path, "#!/bin/sh\necho out of order >&2\nexit 2\n", forked_render) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 2
     assert output.endswith("out of order\n")

@@ -161,8 +161,9 @@ def _is_tuning_variable(item: object) -> bool:
 
 def strip_comments(text: str) -> str:
     """Remove the comments and blank lines of YAML, a template of it, or a shell script."""
-    lines = _COMMENT.sub(r"\1", "\n".join(text.splitlines())).splitlines()
-    return textwrap.dedent("\n".join(line.rstrip() for line in lines if line.strip()))
+    if "#" in text or "{{" in text:  # The search is slow, and large generated files have no comments.
+        text = _COMMENT.sub(r"\1", "\n".join(text.splitlines()))
+    return textwrap.dedent("\n".join(line.rstrip() for line in text.splitlines() if line.strip()))
 
 
 def split_commands(path: str, text: str) -> Iterator[Unit]:

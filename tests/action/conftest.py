@@ -52,7 +52,7 @@ def commit(directory: Path, name: str) -> None:
 
 
 @pytest.fixture
-def job(pull_request: Path, tmp_path: Path) -> Job:
+def job(pull_request: Path, tmp_path: Path, forked_render: Path) -> Job:
     """Create a job with a private copy of the checkout."""
     checkout = shutil.copytree(pull_request, tmp_path / "checkout")
-    return open_job(tmp_path / "job", checkout)
+    return open_job(tmp_path / "job", checkout, forked_render)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -49,7 +48,7 @@ if [ "$1" = diff ]; then
   printf '\\0' >> "$DIFF/calls"
   if [ -e "$DIFF/status" ]; then exit "$(cat "$DIFF/status")"; fi
 fi
-exec "$PYTHON" -m kagent_render "$@"
+exec "$KAGENT_RENDER" "$@"
 """
 
 
@@ -77,8 +76,6 @@ class Job:
         return {
             **ENVIRONMENT,
             "PATH": os.pathsep.join(map(str, programs)),
-            "PYTHON": sys.executable,
-            "PYTHONPATH": str(REPOSITORY),
             "XDG_CACHE_HOME": os.environ["XDG_CACHE_HOME"],
             "RUNNER_TEMP": str(self.directory / "temp"),
             "GITHUB_OUTPUT": str(self.directory / "output"),
@@ -126,8 +123,8 @@ class Job:
         (self.directory / "diff/status").write_text(str(status))
 
 
-def open_job(directory: Path, checkout: Path) -> Job:
-    """Set up a job whose review only reports."""
+def open_job(directory: Path, checkout: Path, program: Path) -> Job:
+    """Set up a job whose review only reports, with `program` as `kagent-render`."""
     for name in ("bin", "temp", "gh", "pages", "diff"):
         (directory / name).mkdir(parents=True)
     for name, text in (("gh", _GH), ("kagent-render", _KAGENT_RENDER)):
@@ -136,6 +133,7 @@ def open_job(directory: Path, checkout: Path) -> Job:
         path.chmod(0o755)
     (directory / "summary").touch()
     job = Job(directory, checkout, {**_INPUTS, "HEAD_COMMIT": git(checkout, "rev-parse", "topic")})
+    job.inputs["KAGENT_RENDER"] = str(program)
     job.comment([])
     return job
 

@@ -10,10 +10,13 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
+from botocore.loaders import create_loader
 
 from tests.ports import free_port
 from tests.support import skip_or_fail
@@ -126,3 +129,10 @@ def _wait_until_ready(endpoint: str, process: subprocess.Popen[bytes], log: Path
             time.sleep(0.2)
         else:
             return server
+
+
+@pytest.fixture(scope="package", autouse=True)
+def shared_service_models() -> Iterator[None]:
+    """Let botocore parse its description of S3 once, instead of once for each session."""
+    with patch("botocore.session.create_loader", cache(create_loader)):
+        yield

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +15,6 @@ from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import run
 from tests.sources.git_repositories import ENVIRONMENT
-from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/branches.md")
 
@@ -48,12 +46,8 @@ def test_names_source_trailer() -> None:
 
 
 @pytest.fixture
-def environment(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    directory = tmp_path_factory.mktemp("bin")
-    program = directory / "kagent-render"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m kagent_render "$@"\n')
-    program.chmod(0o755)
-    return {**ENVIRONMENT, "PATH": f"{directory}:{ENVIRONMENT['PATH']}"}
+def environment(forked_render: Path) -> dict[str, str]:
+    return {**ENVIRONMENT, "PATH": f"{forked_render.parent}:{ENVIRONMENT['PATH']}"}
 
 
 @pytest.mark.process

@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -154,7 +153,7 @@ def test_github_format_example_prints_annotations(root: Path) -> None:
 
 
 @pytest.mark.process
-def test_gitlab_job_needs_current_output_and_approval(root: Path) -> None:
+def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
 
     def status(approved: str) -> int:
@@ -163,7 +162,7 @@ def test_gitlab_job_needs_current_output_and_approval(root: Path) -> None:
             "CI_COMMIT_SHA": "new",
             "APPROVED_COMMIT": approved,
         }
-        variables["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        variables["PATH"] = f"{forked_render.parent}:{os.environ['PATH']}"
         command = ["sh", "-ec", "\n".join(job["script"])]
         return subprocess.run(command, cwd=root, env=os.environ | variables, capture_output=True).returncode
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
 import threading
 from contextlib import closing
@@ -75,5 +74,4 @@ def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
 
 if __name__ == "__main__":
     warm_runtime()
-    gc.freeze()
     fork_server_program.main(run)

@@ -82,7 +82,7 @@ class Deployment:
 
 
 @pytest.fixture(
-    scope="session",
+    scope="package",  # An idle server still polls Git ten times a second.
     params=[
         pytest.param(configuration, marks=[pytest.mark.server] if "postgresql" in configuration else [])
         for configuration in CONFIGURATIONS

@@ -6,6 +6,7 @@ port, and `{"wait": PID}` returns its exit status. The parent never uses gRPC, w
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import sys
@@ -20,12 +21,21 @@ from typing import Any
 
 from sqlalchemy import text
 
+from kagent_apply.cli.main import GC_THRESHOLDS
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import open_store
+from kagent_render.compiler.lock.io import read_lock
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.kill_points import KillSwitch, count_steps
 
-_WARM = ("alembic.command", "dulwich.repo", "grpc", "psycopg", "sqlalchemy.dialects.postgresql.psycopg")
+_WARM = (
+    "alembic.command",
+    "dulwich.config",
+    "dulwich.repo",
+    "grpc",
+    "psycopg",
+    "sqlalchemy.dialects.postgresql.psycopg",
+)
 
 
 @dataclass(frozen=True)
@@ -89,11 +99,15 @@ def fork(order: dict[str, Any], run: Callable[[Child, dict[str, Any]], None]) ->
 
 
 def warm() -> None:
-    """Trigger lazy imports, so that children inherit the modules."""
+    """Trigger lazy imports and build the lock's schema, so that children inherit them."""
+    gc.set_threshold(*GC_THRESHOLDS)
     for name in _WARM:
         import_module(name)
     with tempfile.TemporaryDirectory() as place:
         open_store(f"sqlite:///{place}/store").close()
+    lock = next(Path("examples/substrate-v1/rendered").rglob("revision.lock.yaml"))
+    read_lock(lock.read_bytes(), lock.name)
+    gc.freeze()  # A collection in a child would visit, and so copy, all inherited objects.
 
 
 def main(run: Callable[[Child, dict[str, Any]], None] = serve) -> None:

@@ -115,9 +115,10 @@ class Buildah:
 
     def __call__(self, *args: str) -> str:
         """Run a command and return its last line of output."""
+        env = {"PATH": os.environ["PATH"], "HOME": str(self._directory), "TMPDIR": str(self._directory)}
         done = subprocess.run(
             [*self.command, *args],
-            env={"PATH": os.environ["PATH"], "HOME": str(self._directory), "TMPDIR": str(self._directory)},
+            env=env | {"GOGC": "1000"},  # Copying an image's files produces a lot of garbage.
             capture_output=True,
             text=True,
         )

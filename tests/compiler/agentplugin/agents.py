@@ -67,7 +67,7 @@ def managed(result: CompiledAgent) -> Any:
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:
     metadata = {"namespace": namespace, "name": name}
     value = {"apiVersion": f"{KUBEAGENTS_GROUP}/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
-    return documents(yaml.safe_dump(value, sort_keys=False))[0]
+    return documents(yaml.dump(value, Dumper=yaml.CSafeDumper, sort_keys=False))[0]
 
 
 def _entry(entry: PluginEnvVar) -> dict[str, Any]:
