@@ -21,8 +21,8 @@ REPOSITORY = TESTS.parent
 INSTALLED = Path(tempfile.gettempdir())
 """Where programs are kept between runs. Read before the tests move their temporary files into memory."""
 
-_GO_ENVIRONMENT = dict(os.environ)
-"""Copied before the tests change XDG_CACHE_HOME, so that Go uses the cache that `.ci/install` filled."""
+BUILD_ENVIRONMENT = dict(os.environ)
+"""Copied before the tests change XDG_CACHE_HOME, so that Go and uv use the caches that are already filled."""
 
 LINUX_ONLY = pytest.mark.skipif(
     sys.platform != "linux", reason="needs /dev/full or file names that are not UTF-8"
@@ -102,7 +102,7 @@ def go_program(name: str) -> Path:
             [TESTS / "oracles/build.sh", source, partial],
             capture_output=True,
             text=True,
-            env={**_GO_ENVIRONMENT, "GOFLAGS": "-mod=mod"},
+            env={**BUILD_ENVIRONMENT, "GOFLAGS": "-mod=mod"},
         )
         if result.returncode:
             skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")

@@ -9,7 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.support import INSTALLED, find_program, skip_or_fail
+from tests.support import BUILD_ENVIRONMENT, INSTALLED, find_program, skip_or_fail
 
 
 def venv_install(source: Path, name: str) -> Path:
@@ -39,6 +39,7 @@ def _install(lock: Path, target: Path, name: str) -> None:
 
 
 def _uv(name: str, *arguments: str) -> None:
-    done = subprocess.run([find_program("uv"), "--quiet", *arguments], capture_output=True, text=True)
+    command = [find_program("uv"), "--quiet", *arguments]
+    done = subprocess.run(command, env=BUILD_ENVIRONMENT, capture_output=True, text=True)
     if done.returncode:
         skip_or_fail(f"{name} could not be installed: {done.stderr[-2000:]}")
