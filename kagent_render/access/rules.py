@@ -221,12 +221,8 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
         for name, value, step in installation.find("insecure"):
             # A variable, an argument and a key of its ConfigMap are the same switch.
             peer = re.sub("^(variable|argument)|insecure$", "", name)
-            has_tls = value.lower() in ("false", "0")
-            if peer.startswith("otel"):
-                # The chart turns these on by default and renames them in upgrades, so only an edit counts.
-                guards = frozenset([Guard("tls", step._replace(text=f"TLS for {peer}"))] if has_tls else ())
-                yield Grant(peer, "kagent's controller", "", (step,), guards=guards, is_only_guards=True)
-            elif not has_tls:
+            # The chart turns OpenTelemetry's switches on by default, and renames them in upgrades.
+            if value.lower() not in ("", "false", "0") and not peer.startswith("otel"):
                 yield Grant(peer, "kagent's controller", f"connects to {peer} without verified TLS", (step,))
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:

@@ -1029,19 +1029,15 @@ GAINS: dict[str, dict[str, Scenario]] = {
             controller() | UNUSED_SERVERS,
             rewritten(UNUSED_SERVERS, token="other"),
         ),
-        "second collector's TLS turned off": (
-            controller(OTEL_LOGS_INSECURE="true", OTEL_TRACES_INSECURE="false"),
-            controller(OTEL_LOGS_INSECURE="true", OTEL_TRACES_INSECURE="true"),
-        ),
         "switch that the chart writes only if TLS is off": (
             controller(GATEWAY_INSECURE="true"),
             controller(GATEWAY_INSECURE="true", SUBSTRATE_ATE_API_INSECURE="true"),
         ),
-        "collector's TLS turned off by a variable": (
-            controller(OTEL_INSECURE="False"),
+        "TLS turned off by a variable": (
+            controller(API_INSECURE="False"),
             rewritten(
-                controller(OTEL_INSECURE="False"),
-                envFrom="env: [{name: OTEL_INSECURE, value: 'true'}]\n        envFrom",
+                controller(API_INSECURE="False"),
+                envFrom="env: [{name: API_INSECURE, value: 'true'}]\n        envFrom",
             ),
         ),
         "controller's TLS turned off": (
