@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -85,21 +85,24 @@ class Selection:
         """
         agents: list[dict[str, Any]] = []
         settings = {} if is_brief else dict(_describe_settings(self))
+        summaries: dict[Hashable, list[dict[str, Any]]] = {}  # Many agents have the same tools.
         for owner in self.agents:
             identity = {"id": self.agents[owner], "namespace": owner.namespace, "project": self.name}
             # Environments in which the agent can do the same share one entry.
             entries: dict[str, dict[str, Any]] = {}
             for profile in self.find_profiles(owner):
+                if (key := profile.identify_tools()) not in summaries:
+                    summaries[key] = describe_abilities(profile, has_paths=False)
+                summary = summaries[key]
                 ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
                 access: dict[str, Any] = {
                     "deadEnds": sorted(ends),
-                    "abilities": describe_abilities(profile, has_paths=not is_brief),
+                    "abilities": summary if is_brief else describe_abilities(profile, has_paths=True),
                 }
                 if has_steps:
                     access["paths"] = describe_paths(profile)
-                key = repr(describe_abilities(profile, has_paths=False))
                 entry = entries.setdefault(
-                    key, {**identity, "environment": "", **access, **settings.get(owner, {})}
+                    repr(summary), {**identity, "environment": "", **access, **settings.get(owner, {})}
                 )
                 entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
             agents += entries.values()

@@ -254,7 +254,10 @@ class Accounts:
         for bound in account.roles:
             powers += list_direct_powers(bound, requests, escalates=escalates)
         # Running code counts as being able to make any request as the account.
+        first_footholds: dict[frozenset[str], Power] = {}
         for foothold in _list_footholds(powers):
+            first_footholds.setdefault(foothold.assumptions, foothold)  # The others would give the same.
+        for foothold in first_footholds.values():
             for bound in account.roles:
                 powers += _escalate(foothold, foothold.via[-1:], list_direct_powers(bound, EVERYTHING))
         footholds, visited = _list_footholds(powers), set()

@@ -6,7 +6,7 @@ we cannot compile, and a skill that cannot be downloaded must not hide the agent
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from functools import cache
@@ -168,6 +168,15 @@ class Profile:
         """Its MCP servers."""
         return list(dict.fromkeys(server for server, _ in self.bindings))
 
+    def identify_tools(self) -> Hashable:
+        """Return a key that agents share only if their `list_tool_powers` differ in nothing but origin."""
+        assumed, keys = self.environment.assumed, []
+        for tool in self.tools:
+            is_assumed = self.document in assumed or tool.origin.document in assumed
+            source = tool.server or tuple(tool.powers)
+            keys.append((tool.name, source, tool.needs_approval, tool.is_bypass, is_assumed))
+        return self.environment, *keys
+
     def list_tool_powers(self) -> Iterator[ToolPower]:
         """Yield every ability of every tool."""
         assumed = self.environment.assumed
@@ -311,8 +320,8 @@ class Profiler:
         for server in dict.fromkeys(servers):
             origin = shell.origin._replace(text=f"{server.name}, through {shell.origin.text}")
             for name in server.list_tools():
-                powers = server.list_powers(name)
-                profile.tools.append(Tool(name, shell.member, origin, powers, server=server, is_bypass=True))
+                gained = server.list_powers(name)
+                profile.tools.append(Tool(name, shell.member, origin, gained, server=server, is_bypass=True))
 
     # kagent 1.0 and Substrate
 

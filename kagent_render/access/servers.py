@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Final
 
@@ -77,6 +77,7 @@ class Server:
         self._unknown_prefixes: list[str] = []
         self._environment, self._accounts = environment, accounts
         self._apply = cache(self._list_powers_of_effect)
+        self.list_powers: Callable[[str], Sequence[Power]] = cache(self._list_powers)  # Agents share servers.
         routes = environment.graph.routes
         if origin.document:
             self.route = routes.trace_server(with_default_namespace(origin.document, namespace))
@@ -201,7 +202,7 @@ class Server:
                 step = Step("its pin", place=SourcePosition(self.pin.path, 1, 1))
                 yield name, (Ability.SEND_DATA,) if pinned.takes_url else (), step
 
-    def list_powers(self, tool: str) -> list[Power]:
+    def _list_powers(self, tool: str) -> list[Power]:
         """Return a tool's abilities. The catalog comes first, then the annotation, then the pin."""
         pinned, extent = self.pinned.get(tool), named_extent(self.address, tool)
         powers: list[Power] = []

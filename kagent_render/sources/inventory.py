@@ -366,12 +366,13 @@ class Inventory:
     def _find_namespaces(self) -> set[str]:
         """Return `Needs.namespaces`. Any role in a namespace may allow taking over the accounts there."""
         found = list({document.ref.namespace or DEFAULT_NAMESPACE for document in self._reached})
-        bindings = [document for document in self.context.owners if document.ref.kind == "RoleBinding"]
+        by_subjects: dict[str, set[str]] = {}
+        for binding in self.context.owners:
+            if binding.ref.kind == "RoleBinding" and binding.ref.namespace:
+                by_subjects.setdefault(repr(binding.value.get("subjects")), set()).add(binding.ref.namespace)
         for namespace in found:
-            for binding in bindings:
-                target = binding.ref.namespace
-                if target and target not in found and namespace in repr(binding.value.get("subjects")):
-                    found.append(target)
+            for subjects in [text for text in by_subjects if namespace in text]:
+                found += by_subjects.pop(subjects)
         return set(found)
 
     def _find_server_releases(self) -> Iterator[str]:
