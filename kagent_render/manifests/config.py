@@ -10,6 +10,7 @@ import fnmatch
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
+from functools import lru_cache
 from typing import Final
 
 from kagent_render.common.formats.document import Document
@@ -99,6 +100,7 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
     )
 
 
+@lru_cache(maxsize=256)
 def compile_glob(pattern: str) -> Glob:
     """Compile a pattern relative to the project, ignoring empty and `.` segments."""
     steps = _split_pattern(pattern)

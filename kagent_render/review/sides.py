@@ -95,9 +95,11 @@ class Side:
 
     def has_failed(self, source: Source) -> bool:
         """Return whether the other version's `source` exists here too, but could not be built."""
-        return any(
-            twin.label == source.label and twin.gaps and not twin.is_built for twin in self.inventory.sources
-        )
+        return source.label in self._failed_labels
+
+    @cached_property
+    def _failed_labels(self) -> set[str]:
+        return {source.label for source in self.inventory.sources if source.gaps and not source.is_built}
 
     def find_sources(self, compiled: Document) -> Sequence[Source]:
         """Return the sources that deploy a compiled object."""

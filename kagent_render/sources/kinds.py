@@ -172,6 +172,12 @@ def _split_names(data: bytes) -> frozenset[str]:
     return frozenset(re.findall(r"\w[\w-]*", visible_text(data).decode(errors="replace")))
 
 
+@lru_cache(maxsize=4096)
+def _list_partial_names(data: bytes) -> frozenset[tuple[str, str]]:
+    """Return the text before and after each variable that is only a part of a name."""
+    return frozenset(filter(any, _PARTIAL_NAME.findall(data.decode(errors="replace"))))
+
+
 _is_cluster_independent: Final = lru_cache(maxsize=256)(is_cluster_independent)
 
 
@@ -427,6 +433,10 @@ class KustomizeSource(Source):
         return mentions_kagent(self._text)
 
     @cached_property
+    def _has_variable_kind(self) -> bool:
+        return bool(_VARIABLE_KIND.search(self._text))
+
+    @cached_property
     def _words(self) -> set[str]:
         """The words from which the build may assemble names that `objects` do not have yet."""
         may_rename = self.candidate.plan.dropped or _RENAMES.search(self._text)
@@ -483,11 +493,11 @@ class KustomizeSource(Source):
         """See `Source`."""
         values = self._read_variables()
         names = _split_names(self._text) | _split_names(values)
-        if self.deploys_others() or mentions_kagent(values) or _VARIABLE_KIND.search(self._text):
+        if self.deploys_others() or mentions_kagent(values) or self._has_variable_kind:
             return True
         # A role matters only if it is for a namespace or a name on a path, for a group, or for aggregation.
-        is_near = names & (needs.namespaces | needs.targets) or _SHARED_ROLE.search(self._text + values)
-        if needs.reached and names & _ROLES and is_near:
+        is_near = names & (needs.namespaces | needs.targets)
+        if needs.reached and names & _ROLES and (is_near or _SHARED_ROLE.search(self._text + values)):
             return True
         # The graph has the written objects, but a patch or a variable can point them at something else.
         edits = [self.checkout.peek(path) for path in self.inputs - self.candidate.plan.resources]
@@ -495,7 +505,7 @@ class KustomizeSource(Source):
         if not needs.targets.isdisjoint(edited):
             return True
         # A name such as `${APP}-mcp` has one part in the manifest, and another in a variable.
-        for before, after in set(_PARTIAL_NAME.findall(self._text.decode(errors="replace"))):
+        for before, after in _list_partial_names(self._text):
             if any(f"{before}{name}{after}" in needs.targets for name in edited):
                 return True
         return False
