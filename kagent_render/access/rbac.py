@@ -68,6 +68,7 @@ Permissions = frozenset[Permission]
 EVERYTHING: Final = frozenset({Permission(ANY, ANY, ANY), Permission(ANY, URL_GROUP, ANY)})
 
 
+@cache
 def _list_patterns(value: str) -> tuple[str, ...]:
     # Kubernetes accepts `*/scale` for a subresource, but not `pods/*`.
     return value, ANY, f"*/{value.partition('/')[2]}"

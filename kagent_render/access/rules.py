@@ -71,7 +71,7 @@ _RESTRICTIONS: Final = {
 
 def _shared(find: Callable[_P, Iterable[_T]]) -> Callable[_P, Sequence[_T]]:
     """Cache what a generator yields, because many agents share one model, server or Harness."""
-    cached = lru_cache(maxsize=256)(lambda *args, **kwargs: tuple(find(*args, **kwargs)))
+    cached = lru_cache(maxsize=4096)(lambda *args, **kwargs: tuple(find(*args, **kwargs)))
     return cast("Callable[_P, Sequence[_T]]", cached)
 
 
@@ -749,6 +749,7 @@ def _list_repositories(
         yield f"{kind} {name}, which was not found", step
 
 
+@lru_cache(maxsize=256)
 def _name_repository(url: str) -> str:
     """Return one spelling for the addresses of a Git, chart or image repository, without credentials."""
     address = re.sub(r"^(\w+://)?([^/]*@)?(docker\.io/(library/)?)?|(\.git)?/*(\?.*)?$", "", url.lower())

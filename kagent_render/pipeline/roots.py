@@ -153,14 +153,16 @@ def missing_project_hint(options: RunOptions) -> str:
     return f"run the command at the top of the repository or in one of its projects: {listed}"
 
 
-def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
+def open_existing_roots(
+    options: RunOptions, *, nested: bool = False, reader: Reader | None = None
+) -> list[Root]:
     """Open the project that contains `options.path`, or else the projects below it, sorted by path.
 
     With `nested`, open both the containing project and those below the path. `nested` is ignored if the
-    manifests come from stdin, because they belong to a single project.
+    manifests come from stdin, because they belong to a single project. See `open_roots_at` for `reader`.
     """
     repository, base = _find_repository(options)
-    reader = _open_reader(options, base)
+    reader = reader or _open_reader(options, base)
     directory = _relative_path(options.path, base)
     open_root = partial(_open_root, options, base, reader=reader, repository=repository)
     roots = {repo_path: open_root(repo_path) for repo_path in find_roots(reader, directory)}

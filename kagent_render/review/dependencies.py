@@ -75,6 +75,8 @@ class Dependencies:
     def __init__(self, base: Side, head: Side) -> None:
         self._base, self._head = base, head
         self._compare_copies = cache(self._compare_copies_uncached)
+        # Many agents share one model or server.
+        self._list_connected = cache(lambda graph, used: [*graph.route(used), *graph.list_attached(used)])
 
     def compare_installation(self) -> list[Change]:
         """Return the changes to kagent's controller and the other objects that affect all agents."""
@@ -128,7 +130,7 @@ class Dependencies:
         start: list[Document] = []
         rivals: list[_Copy] = []
         for document in agent.used:
-            start += [*graph.route(document), *graph.list_attached(document)]
+            start += self._list_connected(graph, document)
             for reference in list_references(document):
                 found = graph.resolve(reference)
                 own = compiled.get((reference.kind, reference.name)) if reference.is_compiled else None

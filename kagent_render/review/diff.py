@@ -257,7 +257,9 @@ def _nearest_existing_directory(path: Path) -> Path:
 def _load_projects(base: Side, head: Side, output_branch: Reader | None, progress: Progress) -> None:
     """Compile both versions of each selected project that has a `kagent-render.yaml` in either."""
     paths = {
-        root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)
+        root.repo_path
+        for side in (base, head)
+        for root in open_existing_roots(side.options, nested=True, reader=side.files.reader)
     }
     for path in sorted(paths):
         versions = [

@@ -247,10 +247,8 @@ class Inventory:
             return True
         # A deployer in a plain file is found both as an outermost source and in that file.
         parents = (new.parent, None) if new.parent and new.parent.is_plain else (new.parent,)
-        return any(
-            source.label == new.label and source.parent in parents and source.identity == new.identity
-            for source in self.sources
-        )
+        namesakes = [source for source in self.sources if source.label == new.label]
+        return any(source.parent in parents and source.identity == new.identity for source in namesakes)
 
     def _build_deployers(self) -> None:
         """Build the sources that deploy other sources, until all of those are known."""

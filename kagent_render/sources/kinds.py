@@ -404,6 +404,7 @@ class KustomizeSource(Source):
     @cached_property
     def _deferred(self) -> list[Candidate]:
         """The builds that this one deploys, if their files are known without building it."""
+        # Clusters are told apart by what their outermost builds deploy, so those cannot wait.
         builds = self.context.finder.descend(self.candidate) if self.parent else []
         for build in builds if len(builds) > 1 else ():
             plan = build.plan
@@ -435,6 +436,10 @@ class KustomizeSource(Source):
     @cached_property
     def _has_variable_kind(self) -> bool:
         return bool(_VARIABLE_KIND.search(self._text))
+
+    @cached_property
+    def _variables(self) -> set[str]:
+        return list_variables(self._text.decode(errors="replace"))
 
     @cached_property
     def _words(self) -> set[str]:
@@ -479,7 +484,7 @@ class KustomizeSource(Source):
         if not get_field(self._options, "postBuild", "substituteFrom"):
             return set()
         inline = as_mapping(get_field(self._options, "postBuild", "substitute"))
-        return list_variables(self._text.decode(errors="replace")) - inline.keys()
+        return self._variables - inline.keys()
 
     def is_needed(self, needs: Needs) -> bool:
         """See `Source`."""

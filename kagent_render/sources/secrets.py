@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Any, Final
 
 import yaml
@@ -29,6 +30,7 @@ def blank_secrets(text: str) -> str:
     return "---\n".join(map(_blank_document, split_stream(text))) if _SECRET_KIND.search(text) else text
 
 
+@lru_cache(maxsize=256)  # The check and the cache both need it.
 def _blank_document(text: str) -> str:
     if not _SECRET_KIND.search(text):
         return text

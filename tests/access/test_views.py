@@ -77,6 +77,24 @@ def test_table_marks_the_basis(repo: Repository, roles: list[Json], cells: str) 
     assert f"ops/medic {cells} " in " ".join(output(repo, "show").split())
 
 
+def test_agents_that_share_a_server_have_their_own_rows(repo: Repository) -> None:
+    read = "k8s_get_resources"
+    agents = [
+        agent(uses(read)),
+        agent(uses(read, read), name="asks"),
+        agent(uses("k8s_get_events"), name="mild"),
+    ]
+    repo.write(
+        {
+            "kustomization.yaml": "resources: [all.yaml]",
+            "all.yaml": to_yaml([*agents, model(), *server(), ADMIN]),
+            "draft.yaml": to_yaml([agent(uses(read), name="draft")]),
+        }
+    )
+    cells = dict(re.findall(r"ops/(\w+) +(\S+)", output(repo, "show")))
+    assert cells == {"medic": "all", "asks": "(all)", "mild": "·", "draft": "~all"}
+
+
 def test_shared_path_appears_once(repo: Repository) -> None:
     medic = agent(uses("k8s_get_resources k8s_apply_manifest"))
     repo.write({"all.yaml": to_yaml([medic, agent(name="idle"), *server(), ADMIN])})

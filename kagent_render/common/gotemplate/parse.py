@@ -7,7 +7,6 @@ therefore generators. Each yields its nested calls to `run_steps`, which sends b
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator, Mapping
-from dataclasses import dataclass
 from typing import Any, Final, TypeAlias, TypeVar
 
 from kagent_render.common.gotemplate.errors import EvaluationError, TemplateSyntaxError, quote_snippet
@@ -15,6 +14,7 @@ from kagent_render.common.gotemplate.lex import Token, TokenKind, TokenStream
 from kagent_render.common.gotemplate.runes import SPACES
 from kagent_render.common.gotemplate.strconv import Overflow, parse_number, unquote
 from kagent_render.common.gotemplate.values import Scope, Value
+from kagent_render.common.values import value_class
 
 T = TypeVar("T")
 
@@ -45,7 +45,7 @@ _OPERANDS: Final = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Constant:
     """A boolean, number or string literal."""
 
@@ -53,21 +53,21 @@ class Constant:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Nil:
     """The untyped `nil`, which is valid only as an argument."""
 
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Dot:
     """The current value, written `.`."""
 
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Field:
     """Field access on the current value, such as `.A.B`."""
 
@@ -75,7 +75,7 @@ class Field:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Variable:
     """A variable with optional field access, such as `$x.A.B`."""
 
@@ -84,7 +84,7 @@ class Variable:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Function:
     """A function name."""
 
@@ -92,7 +92,7 @@ class Function:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Chain:
     """Field access on a function or pipeline result, such as `(pipeline).A.B`."""
 
@@ -101,7 +101,7 @@ class Chain:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Pipeline:
     """Commands joined by `|`, optionally preceded by a variable declaration or assignment."""
 
@@ -114,7 +114,7 @@ class Pipeline:
 Operand = Constant | Nil | Dot | Field | Variable | Function | Chain | Pipeline
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Command:
     """An operand followed by its arguments, if any."""
 
@@ -122,7 +122,7 @@ class Command:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Text:
     """Literal text that is copied to the output."""
 
@@ -130,7 +130,7 @@ class Text:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Action:
     """A pipeline whose result is printed unless it is assigned to a variable."""
 
@@ -138,7 +138,7 @@ class Action:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Branch:
     """An `if`, `with` or `range` block."""
 
@@ -149,7 +149,7 @@ class Branch:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LoopControl:
     """A `break` or `continue` action."""
 
@@ -157,7 +157,7 @@ class LoopControl:
     offset: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Invoke:
     """A `{{ template "name" argument }}` call. Without an argument, `.` is nil in the called template."""
 
@@ -212,7 +212,7 @@ def parse_definitions(text: str, name: bytes, functions: Collection[str]) -> Map
     return parser.definitions
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _Closer:
     """The `end` or `else` that terminates a list of nodes."""
 
