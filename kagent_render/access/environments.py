@@ -46,6 +46,7 @@ class Environment:
         sources: The source of each of its objects.
         assumed: The objects that may not be deployed at all.
         turned_off: Those of them that Flux would deploy, if a kustomization did not leave them out.
+        left_out: The sources that a kustomization leaves out, whether or not they could be built.
     """
 
     name: str
@@ -54,6 +55,7 @@ class Environment:
     assumed: set[Document]
     graph: ObjectGraph
     turned_off: set[Document] = field(default_factory=set)
+    left_out: set[Source] = field(default_factory=set)
 
     @cached_property
     def rbac(self) -> Rbac:
@@ -148,8 +150,9 @@ def find_environments(inventory: Inventory, find_project: Callable[[Source], str
     for members, sources in zip(clusters, _place_sources(clusters, left_out), strict=True):
         name = members[0].name if len(clusters) > 1 else ""
         environments.append(_assemble(name, members, sources, inventory))
-        for source in sources:
-            if any(map(_is_flux, left_out.get(source, ()))):
+        for source in sources & left_out.keys():
+            environments[-1].left_out.add(source)
+            if any(map(_is_flux, left_out[source])):
                 environments[-1].turned_off.update(source.objects)
     return environments
 

@@ -214,6 +214,11 @@ def _describe(rule: str, cause: Step, gains: Sequence[_Gain], dropped: Sequence[
             f"can now {format_abilities(tool_powers)}",
             format_path(group_by_path(tool_powers)[0]),
         )
+        by_agent = defaultdict[Profile, set[object]](set)
+        for gain, tool_power in zip(gains, tool_powers, strict=True):
+            by_agent[gain.profile].add(tool_power.power.ability)
+        if len(set(map(frozenset, by_agent.values()))) > 1:
+            message = f"between them, {message}"
         # In a list of tools, point at the one that was added.
         for at, text in walk_fields(
             get_field(cause.document and cause.document.value, *cause.field), cause.field
@@ -254,7 +259,8 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         before = {old.text for old in dropped if subject and old.subject == subject} - {""}
         suffix = ""
         if before - said:
-            suffix = f" (before: {format_names(sorted(before - said))})"
+            # Two long lists side by side are harder to read than the diff.
+            suffix = f" (before: {format_names(sorted(before - said))})" if len(parts) <= 2 else ""
         elif (
             before
             and has_agents

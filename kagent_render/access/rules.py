@@ -25,8 +25,9 @@ from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, 
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_names, format_permissions
 from kagent_render.access.servers import Server, normalize_address
-from kagent_render.access.steps import Guard, Step, freeze, step_at
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
@@ -51,6 +52,7 @@ _T = TypeVar("_T")
 _CONVERSATIONS: Final = "the conversations"
 _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/kagent/.*")
 """kagent's own images. Its users trust them already, and their names change between its releases."""
+_SERVICE_URL: Final = re.compile(r"(\w+://)?[\w.-]+\.svc(\.cluster\.local)?\.?(:\d+)?(/|$)")
 _LOGGING: Final = re.compile(
     r"(?i).*(log[-_.]?(level|format|json)\w*|[ _]log|logging|otel_\w+|tracing| tz|unbuffered)=.*"
     r"|.*[ _-](debug|verbose|verbosity)=(true|false|\d|\S*\*|)"
@@ -157,8 +159,16 @@ def _list_addresses(pod: Pod) -> Iterator[Connection]:
         if re.search(r"(?i)(host|proxy|endpoint|url|addr(ess)?)$", name):
             addresses = addresses or re.findall(r"^[\w-]+\.[\w.:-]+", value)
         for address in addresses:
-            if not re.match(r"(\w+://)?(localhost|127\.0\.0\.1|0\.0\.0\.0|/)([:/]|$)", address):
+            if not _is_own_address(address, pod):
                 yield Connection(address, pod.namespace, step)
+
+
+def _is_own_address(address: str, pod: Pod) -> bool:
+    """Return whether an address leads only to the Pod itself, as those in `--allowed-hosts` do."""
+    if re.match(r"(\w+://)?(localhost|127\.0\.0\.1|0\.0\.0\.0|/)([:/]|$)", address):
+        return True
+    route = pod.environment.graph.routes.trace(address, pod.namespace)
+    return [hop for hop in route.objects if hop.ref.kind != "Service"] == [pod.document]
 
 
 # credential
@@ -256,11 +266,18 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
         hosts.append(f"whoever {authority} certifies as {host}")
     path = (step, *(step_at(hop, "spec") for hop in route.objects if not pod_template(hop)))
     for place in hosts:
+        # `ollama.ai` may be a Service in the namespace `ai`.
+        shown = f"Service {host}" if place == host and _SERVICE_URL.match(connection.url) else place
         for token in connection.tokens:
             verb = "go" if token == _CONVERSATIONS else "goes"
-            yield Grant((token, place), token, f"{verb} to {place}", path, guards=frozenset(guards))
+            yield Grant((token, place), token, f"{verb} to {shown}", path, guards=frozenset(guards))
         for secret in connection.secrets:
-            yield replace(_give(secret, place), path=(secret.step, *path), guards=frozenset(guards))
+            yield replace(
+                _give(secret, place),
+                text=f"goes to {shown}",
+                path=(secret.step, *path),
+                guards=frozenset(guards),
+            )
     for secret in connection.secrets:
         yield from _list_origins(secret, environment)
 
@@ -815,9 +832,16 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     """
     # `sources/units.py` decides which parts of the content a digest covers.
     for gap in profile.gaps:
+        is_left_out = gap.source in profile.environment.left_out
+        # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.
+        if is_left_out and gap.reason is Reason.BUILD_FAILED:
+            continue
+        assumptions = frozenset([MAY_NOT_BE_DEPLOYED] if is_left_out else ())
         for digest in gap.grants:
             step = Step(gap.remedy, place=SourcePosition(gap.path, gap.line, 1))
-            yield Grant(digest, f"{gap.path} was not reviewed:", gap.message, (step,))
+            yield Grant(
+                digest, f"{gap.path} was not reviewed:", gap.message, (step,), assumptions=assumptions
+            )
     for document, namespace in profile.documents.items():
         if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
             yield from _list_unknown_fields(document, namespace)

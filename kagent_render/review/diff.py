@@ -446,7 +446,8 @@ class _ReviewBuilder:
         """Return whether an agent may be missing from the head only because its source is not reviewed."""
         paths = {manifest.path for manifest in agent.manifests}
         is_unread = any(file.path in paths for file in self._unreviewed)
-        return is_unread or any(map(self._head.has_failed, agent.sources))
+        is_broken = not paths.isdisjoint(self._head.failed_inputs)
+        return is_unread or is_broken or any(map(self._head.has_failed, agent.sources))
 
     def _compare_deployment(self, before: AgentVersion, after: AgentVersion) -> Iterator[Change]:
         """Yield the changes to an agent that its compiled form does not show."""

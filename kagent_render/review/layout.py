@@ -120,6 +120,16 @@ def build_blocks(review: Review) -> list[Block]:
         findings = Block(blocks[0].title, [*findings.lines, *blocks.pop(0).lines])
     causes = [Line("~", "; ".join(review.causes))] if review.causes else []
     top = [Block("", causes), findings] if findings.title else [Block("", [*causes, *findings.lines])]
+    # An unread chart matters more than its source, or than the Secrets that it is guessed to use.
+    rules = {finding.rule for finding in review.findings}
+    is_about_agents = any(finding.agents for finding in review.findings)
+    if (
+        review.unreviewed
+        and "unread" in rules
+        and rules <= {"credential", *_LAST_RULES}
+        and not is_about_agents
+    ):
+        top = [Block("", causes), blocks.pop(0), Block("Other risks", findings.lines)]
     return [block for block in top if block.lines] + blocks + ([paths] if paths.lines else [])
 
 

@@ -114,7 +114,7 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
     if after and not before:
         yield f"installs {after[0]}"
     # A build that fails leaves the cluster as it is.
-    elif before and not after and not _list_built_only_in(base, head):
+    elif before and not after and not any(map(head.has_failed, base.inventory.sources)):
         yield "uninstalls kagent"
     elif len(new := _list_clusters(head)) > len(old := _list_clusters(base)) and not review.unreviewed:
         yield f"installs kagent in {format_names(sorted(new - old)) or 'the cluster'}"

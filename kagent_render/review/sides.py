@@ -11,6 +11,7 @@ from functools import cached_property
 from kagent_render.access.evaluation import Access, evaluate
 from kagent_render.access.profiles import Profile
 from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.external import is_external
@@ -95,7 +96,16 @@ class Side:
 
     def has_failed(self, source: Source) -> bool:
         """Return whether the other version's `source` exists here too, but could not be built."""
-        return source.label in self._failed_labels
+        return source.label in self._failed_labels or (source.is_remote and source.path in self.failed_inputs)
+
+    @cached_property
+    def failed_inputs(self) -> set[str]:
+        """The files of the builds that fail. Flux and Argo CD keep what such a build deployed before."""
+        inputs: set[str] = set()
+        for gap in self.view.gaps:
+            if gap.reason is Reason.BUILD_FAILED:
+                inputs |= gap.inputs
+        return inputs
 
     @cached_property
     def _failed_labels(self) -> set[str]:

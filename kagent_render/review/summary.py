@@ -69,7 +69,7 @@ def summarize_files(patches: Sequence[Patch]) -> str:
         return "changes only whitespace"
     before, after = _list_definitions(old), _list_definitions(new)
     parts = []
-    if _INSTALLS_KAGENT.search(new) and not _INSTALLS_KAGENT.search(old):
+    if _INSTALLS_KAGENT.search(new) and not _INSTALLS_KAGENT.search(old) and "chart" not in old:
         parts.append("installs kagent")
     for verb, objects, others in (("adds", after, before), ("deletes", before, after)):
         if names := format_objects(found for found in objects if found not in others):
@@ -113,7 +113,7 @@ def summarize_diff(lines: Sequence[str]) -> DiffSummary:
         values = dict(sorted(values.items(), key=lambda item: not _NOTABLE.search(item[0])))
     items = []
     for name, by_sign in values.items():
-        old, new = _shorten(" ".join(by_sign["-"])), _shorten(" ".join(by_sign["+"]))
+        old, new = _format_values(by_sign["-"]), _format_values(by_sign["+"])
         is_complete &= bool(name) and old != new and "…" not in old + new
         if old == new:  # It has moved, or the difference is hidden.
             words = ["changes", name or "a line"]
@@ -156,5 +156,9 @@ def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str
             yield sign, ".".join(names[-3:]), value
 
 
-def _shorten(value: str) -> str:
+def _format_values(values: Sequence[str]) -> str:
+    is_repeated = len(values) > 1 and len(set(values)) == 1
+    value = f"{values[0]} ({len(values)} times)" if is_repeated else " ".join(values)
+    # The long actions of a Helm template would crowd out everything else.
+    value = re.sub(r"\{\{[^{}]{30,}\}\}", "{{…}}", value)
     return value if len(value) <= _MAX_VALUE_CHARS else f"{value[:_MAX_VALUE_CHARS]}…"

@@ -657,9 +657,12 @@ class KustomizeSource(Source):
         has_agents = self.context.finder.has_agents(dropped.owner)
         without_version = re.sub(r"[\d.]+", "", str(dropped.value))
         units: list[object] = []
+        hides_agents = any(is_agent(found) for path in files for found in self.checkout.documents(path))
         # A remote component or a transformer can rewrite the agents beside it.
-        if _names_agents(str(dropped.value)) or (
-            has_agents and dropped.key not in (*_FIELDS_WITHOUT_EDITS, "generators", "helmcharts")
+        if (
+            hides_agents
+            or _names_agents(str(dropped.value))
+            or (has_agents and dropped.key not in (*_FIELDS_WITHOUT_EDITS, "generators", "helmcharts"))
         ):
             units = [edits] if dropped.key == "helmcharts" else [[content, edits]]
         elif has_agents and dropped.key != "helmcharts":

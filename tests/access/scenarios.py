@@ -755,6 +755,14 @@ def conditions(*keys: str) -> Json:
     return {"when": [{"key": key, "values": ["yes"]} for key in keys]}
 
 
+def broken_application(prompt: str) -> Json:
+    """Return a kustomization with an agent and a missing file, which Flux's root leaves out."""
+    inner = {"team/kustomization.yaml": {"resources": ["agent.yaml"], "patches": [{"path": "missing.yaml"}]}}
+    draft = files(team__agent=agent(name="draft", systemMessage=prompt))
+    return git_source() | kustomization("sync.yaml") | inner | draft
+
+
+UNREAD_CHART = {"chart.yaml": parameters()["argo/app.yaml"]}
 IDLE_REMOTE = files(idle=remote("home", "https://home.example.com/mcp"))
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
@@ -1025,6 +1033,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "login sent to a neighbor": (
+            pod(env=secret_env("db")) | files(other=workload("ops/other", "default")),
+            pod(env=secret_env("db"), args=["--url=other.ops:8000"]),
+        ),
         "Secret of an idle remote server": (
             controller() | UNUSED_SERVERS,
             rewritten(UNUSED_SERVERS, token="other"),
@@ -1815,6 +1827,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "unread": {
+        "unread chart turned on": inclusion({}, UNREAD_CHART),
+        "unread chart that is left out": (kustomization(), UNREAD_CHART),
+        "broken application turned on": (broken_application("a"), kustomization("sync.yaml", "team")),
         "parameter of an unread chart": (parameters(registry="a"), parameters(registry="b")),
         "agent turned on by a parameter": (
             parameters(k8s_agent__enabled="false"),
@@ -1902,6 +1917,12 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "edit of a broken application that is turned off": (broken_application("a"), broken_application("b")),
+    "unread chart turned off": (UNREAD_CHART | kustomization("chart.yaml"), kustomization()),
+    "server's own address": (
+        pod(env=secret_env("db")),
+        pod(env=secret_env("db"), args=["--allowed-hosts=tools.ops:8000"]),
+    ),
     "fewer callers under an explicit action": (
         mesh_rules(callers("a", "b"), action="ALLOW"),
         mesh_rules(callers("a"), action="ALLOW"),

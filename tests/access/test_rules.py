@@ -80,6 +80,20 @@ def test_hidden_text_in_a_skill(repo: Repository, monkeypatch: pytest.MonkeyPatc
     assert ("hidden-text" in rules) == (text == HIDDEN)
 
 
+def test_broken_build_removes_no_agent(repo: Repository) -> None:
+    inner = {f"team/{path}": text for path, text in (BASE | kustomization()).items()}
+    base = dict.fromkeys(BASE) | inner | {"kustomization.yaml": {"resources": ["team"]}}
+    result = review(repo, base, {"kustomization.yaml": {"resources": ["team/kustomization.yaml"]}})
+    assert [finding["rule"] for finding in result["findings"]] == ["unread"]
+    assert "removed" not in run("diff", cwd=repo.path).out
+
+
+def test_shared_finding_does_not_give_each_agent_every_ability(repo: Repository) -> None:
+    agents = [agent(uses("k8s_get_resources"), name="a"), agent(uses("k8s_scale"), name="b")]
+    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
+    assert finding["message"].startswith("between them")
+
+
 def test_one_cause_is_one_finding(repo: Repository) -> None:
     agents = [agent(uses("k8s_get_resources k8s_scale"), name=name) for name in "abc"]
     (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
