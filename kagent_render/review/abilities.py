@@ -84,6 +84,9 @@ def _compare_tools(old: Sequence[Profile], new: Profile, *, has_finding: bool) -
         return
     # An unknown ability is not lost by becoming known. Removing a tool is a change of its own.
     lost = [way for way in _list_ways(_subtract(before, after)) if way.power.ability is not Ability.UNKNOWN]
+    # Nor is one that the same tool now has with another login or scope.
+    regained = {(way.tool.name, _summarize_way(way)) for way in gained}
+    lost = [way for way in lost if (way.tool.name, _summarize_way(way)) not in regained]
     for ways in group_by_ability(lost):
         verb = "has fewer ways to" if _has_part(after, ways) else "can no longer"
         # "No longer without approval" would suggest that it still can with one.
@@ -98,11 +101,11 @@ def _list_ways(grants: Iterable[Grant]) -> list[ToolPower]:
 
 def _has_part(grants: Iterable[Grant], ways: Iterable[ToolPower]) -> bool:
     """Return whether a version has some abilities in the same places, if to a smaller extent."""
+    return set(map(_summarize_way, ways)) <= set(map(_summarize_way, _list_ways(grants)))
 
-    def summarize(way: ToolPower) -> object:
-        return way.tool.needs_approval, way.power.ability, way.power.namespace, way.power.qualifier
 
-    return set(map(summarize, ways)) <= set(map(summarize, _list_ways(grants)))
+def _summarize_way(way: ToolPower) -> object:
+    return way.tool.needs_approval, way.power.ability, way.power.namespace, way.power.qualifier
 
 
 def _list_accounts(profiles: Iterable[Profile]) -> dict[str, list[Account]]:

@@ -462,6 +462,8 @@ def format_verdict(review: Review) -> str:
     counts = Counter(map(_categorize, review.subjects))
     if not review.explains_widening:
         counts["changed"] = counts.pop("widens", 0)
+        if counts["changed"]:
+            counts["changed"] += counts.pop("neutral", 0)
         counts["project"] += counts.pop("project widens", 0)
     counts["failing"] = sum(case.status == "fails" for case in review.tests)
     counts["not rerun"] = sum(case.status == "not rerun" for case in review.tests)

@@ -91,6 +91,9 @@ def describe_changes(subject: Subject, *, explains_widening: bool) -> list[Line]
     for group in sorted(groups.values(), key=lambda group: group[0].topic not in _MAIN_TOPICS):
         text = _WRITERS.get(group[0].topic, _write_settings)(group, subject)
         lines.append(_make_line(group, text, explains_widening))
+    # A tool that replaces a stronger one must not hide below what the agent loses.
+    if any(change.kind is ChangeKind.ADDED for change in by_topic[topics.TOOL]):
+        lines = [replace(line, is_consequence=False) if line.mark == "-" else line for line in lines]
     order = [Effect.WIDENS, Effect.NARROWS, Effect.NEUTRAL]
     return sorted(
         lines,
@@ -171,7 +174,7 @@ def _group_key(change: Change) -> object:
     if topic in (topics.SKILL, topics.SOURCE, topics.PACKAGE):
         return topics.SKILL, change.name
     if topic in _MINOR_TOPICS:
-        return topic
+        return topic, change.kind
     if topic == topics.DEPENDENCY and not is_edit:
         return topic, change.kind, change.effect, change.note
     if topic in (

@@ -22,6 +22,7 @@ from tests.access.scenarios import (
     pod,
     project,
     route,
+    tools,
     unknown,
 )
 from tests.artifacts.archive.archives import ordinary_zip
@@ -92,6 +93,12 @@ def test_shared_finding_does_not_give_each_agent_every_ability(repo: Repository)
     agents = [agent(uses("k8s_get_resources"), name="a"), agent(uses("k8s_scale"), name="b")]
     (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
     assert finding["message"].startswith("between them")
+
+
+def test_new_tool_is_shown_above_what_the_agent_loses(repo: Repository) -> None:
+    review(repo, files(roles=ADMIN) | tools("shell"), tools("k8s_scale"))
+    text = run("diff", cwd=repo.path).out
+    assert text.index("k8s_scale") < text.index("can no longer")
 
 
 def test_one_cause_is_one_finding(repo: Repository) -> None:
