@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic
     from kagent_render.common.errors import RenderError
+    from kagent_render.compiler.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
     from kagent_render.pipeline.disk import write_file
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.results import ProjectReport
-    from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.pipeline.skills import load_skill_directory, load_skills
     from kagent_render.pipeline.status import AgentResult
@@ -51,16 +51,16 @@ _MODULES = {
     "AgentResult": "pipeline.status",
     "AgentTests": "pipeline.agent_tests",
     "Diagnostic": "common.diagnostics.model",
-    "InvalidRevisionError": "pipeline.revision",
+    "InvalidRevisionError": "compiler.revision",
     "Options": "pipeline.options",
     "Plan": "project",
     "Project": "project",
     "ProjectReport": "pipeline.results",
     "RenderError": "common.errors",
     "Review": "review.model",
-    "Revision": "pipeline.revision",
+    "Revision": "compiler.revision",
     "ToolServer": "pipeline.servers",
-    "load_revision": "pipeline.revision",
+    "load_revision": "compiler.revision",
     "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",
     "read_access": "show",

@@ -27,7 +27,7 @@ from kagent_render.pipeline.roots import (
 
 if TYPE_CHECKING:
     from kagent_render.common.fs import MemoryFiles
-    from kagent_render.pipeline.revision import Revision
+    from kagent_render.compiler.revision import Revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
     from kagent_render.show import AccessReport
@@ -253,7 +253,7 @@ class Plan:
         Raises:
             InvalidRevisionError: The plan has no valid files for that agent.
         """
-        from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
+        from kagent_render.compiler.revision import load_revision  # imported here to keep `check` fast
 
         plan = self.report.plan
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)

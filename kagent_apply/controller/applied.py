@@ -26,15 +26,21 @@ from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.status import LOGGER
 from kagent_apply.revisions.tenants import SkillWithheldError
-from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
+from kagent_apply.revisions.verified import VerifiedRevision, prepare_revision
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.io import LockSchemaError, document_revision, dump_lock, from_document
-from kagent_render.compiler.lock.model import Lock, LockedBoundary
+from kagent_render.compiler.lock.io import (
+    LockSchemaError,
+    document_revision,
+    from_document,
+    to_document,
+)
+from kagent_render.compiler.lock.model import Lock, LockedBoundary, LockSchema
+from kagent_render.compiler.revision import verify_revision
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.sources.git.errors import RefError
@@ -204,7 +210,7 @@ class ClusterSource:
                     message = f"the ActorTemplate `{boundary.actor_template}` is not applied; {_APPLY_HINT}"
                     return Failure(Condition.RESOLVED_REFS, "ActorTemplateNotFound", message, is_final=False)
                 manifests[boundary.manifest] = _restore_manifest(lock, boundary, template)
-            verified = verify_pair(AgentName(*astuple(lock.pair)), dump_lock(lock).encode(), manifests.get)
+            verified = _verify_lock(lock, manifests)
         except (InvalidRevisionError, ValueError, RecursionError) as error:
             return Failure(Condition.RESOLVED_REFS, "RevisionInvalid", f"{error}; {_APPLY_HINT}")
         try:
@@ -223,11 +229,22 @@ class ClusterSource:
 
 def _parse_lock(value: Object) -> Lock:
     lock = from_document(value)
+    if lock.schema.version > LockSchema().version:
+        raise InvalidRevisionError("the lock's schema version needs a newer kagent-apply")
     if document_revision(value["spec"]) != lock.revision:
         raise InvalidRevisionError("the lock's `spec` does not match the digest in `spec.revision`")
     if lock.target not in _TEMPLATE_RESOURCES:
         raise InvalidRevisionError("`spec.target` is not a target that kagent-apply serves")
     return lock
+
+
+def _verify_lock(lock: Lock, manifests: Mapping[str, bytes]) -> VerifiedRevision:
+    document, pair = to_document(lock), astuple(lock.pair)
+    # Parsing drops unknown fields and sorts lists, so what runs could differ from what was applied.
+    if document_revision(document["spec"]) != lock.revision:
+        raise InvalidRevisionError("the lock's `spec` is not as this version of kagent-render writes it")
+    loaded = verify_revision(lock, manifests.get, "/".join(pair))
+    return VerifiedRevision(prepare_revision(AgentName(*pair), loaded), dump_yaml(document).encode())
 
 
 def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> bytes:

@@ -16,6 +16,7 @@ import yaml
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
+from kagent_render.compiler.lock.io import document_revision
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
@@ -77,7 +78,15 @@ def _foreign_secret(lock: Lock) -> Lock:
     return dataclasses.replace(lock, egress=(dataclasses.replace(egress, rules=tuple(rules)),))
 
 
+def _add_sealed_field(_template: Object, lock: Object) -> None:
+    """Add a field that this version would drop, with a digest that covers it."""
+    lock["spec"]["harness"]["future"] = "setting"
+    lock["spec"]["revision"] = document_revision(lock["spec"])
+
+
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
+    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=2), "Accepted", "needs a newer"),
+    "unknown field": (_add_sealed_field, "ResolvedRefs", "not as this version"),
     "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
     "missing field": (lambda _, lock: lock["spec"].pop("target"), "Accepted", "`spec.target` is missing"),
     "image": (

@@ -16,7 +16,7 @@ from kagent_apply.revisions.status import (
     NotServed,
 )
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render.pipeline.revision import InvalidRevisionError
+from kagent_render.compiler.revision import InvalidRevisionError
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH
 from tests.apply.revisions.harness import OUTPUT, PAIRS, IndexHarness, agent, edition, lock_of, revision
 from tests.apply.revisions.memory import MemoryRepository

@@ -62,16 +62,17 @@ def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
     Raises:
         InvalidRevisionError: A file is missing, does not match the lock or is not valid for the target.
     """
-
-    def read(path: str) -> bytes:
-        content = reader(f"{pair}/{path}")
-        if content is None:
-            raise InvalidRevisionError(f"`{path}` is missing")
-        return content
-
-    lock = read_lock(read(LOCK), LOCK)
+    text = reader(f"{pair}/{LOCK}")
+    if text is None:
+        raise InvalidRevisionError(f"`{LOCK}` is missing")
+    lock = read_lock(text, LOCK)
     if isinstance(lock, LockProblem):
         raise InvalidRevisionError(f"`{LOCK}`: {lock.diagnostic.message}")
+    return verify_revision(lock, lambda path: reader(f"{pair}/{path}"), pair)
+
+
+def verify_revision(lock: Lock, reader: Callable[[str], bytes | None], pair: str) -> Revision:
+    """Do the rest of `load_revision` for a lock with a verified digest. Paths are relative to the lock."""
     if problem := _check_lock(lock, pair):
         raise InvalidRevisionError(f"`{LOCK}`: {problem}")
     if lock.target in LOCK_ONLY_TARGETS:
@@ -79,7 +80,9 @@ def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
     egress = {entry.boundary: entry.rules for entry in lock.egress}
     manifests = {}
     for boundary in sorted(lock.boundaries, key=lambda boundary: boundary.path):
-        content = manifests[boundary.actor_template] = read(boundary.manifest)
+        if (content := reader(boundary.manifest)) is None:
+            raise InvalidRevisionError(f"`{boundary.manifest}` is missing")
+        manifests[boundary.actor_template] = content
         if problem := _check_manifest(content, lock, boundary):
             raise InvalidRevisionError(f"`{boundary.manifest}` {problem}")
         if problem := _check_egress(egress.get(boundary.path), lock):
