@@ -29,7 +29,7 @@ any edit inside a Secret, such as a placeholder for a vault, and another port be
 - A grant is *indirect* if it takes an escalation, or a shell that bypasses a tool list. It is *assumed* if
   Git does not show a role or account, or if a file may not be deployed. Only a direct grant covers a direct
   one, and an assumption covers only itself.
-- Adding a guard, such as a login, passes. So does shortening a list of allowed addresses, or the rules of
+- Adding a guard, such as a login, passes. So does narrowing a list of allowed addresses, or the rules of
   a path's only Istio ALLOW policy. Any other edit of a guard fails, because policies are not evaluated.
 - A renamed agent keeps its grants if its namespace and prompt stay the same.
 
@@ -41,7 +41,7 @@ whose cluster is unclear belongs to every environment. A file that the kustomiza
 is only assumed to be deployed, in that kustomization's cluster. Under Flux, its settings that need a variable
 do not count, but its abilities do.
 
-A left-out source that also fails to build grants nothing.
+The part of a left-out source that fails to build grants nothing, and is listed as not reviewed.
 
 ## False alarms
 

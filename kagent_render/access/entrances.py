@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from kagent_render.access.environments import Environment
@@ -26,6 +27,11 @@ _GUARD_NAME: Final = re.compile(
     r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
+_CHECKS_CALLERS: Final = re.compile(
+    r"(?i)auth(?!entik_|.*(header|signin|realm))|oidc|jwt|allow|whitelist|rbac|rules|middleware|plugins|internal|snippet"
+    r"|security-group|backend-config|email|github"
+)
+"""Matches those that a review names as the protection of a way in. This decides no verdict."""
 _ALLOWED_ADDRESSES: Final = re.compile(
     r"loadBalancerSourceRanges"
     r"|annotation .*/((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
@@ -48,15 +54,15 @@ class Installation(NamedTuple):
 
     Attributes:
         controllers: Its workloads. There are none if the repository does not install kagent.
-        settings: Its variables, arguments and configuration, named in lower case without punctuation.
+        settings: Its variables, arguments and configuration.
     """
 
     controllers: list[Document]
     settings: list[Setting]
 
     def find(self, suffix: str) -> list[Setting]:
-        """Return the settings whose names end in `suffix`."""
-        return [setting for setting in self.settings if setting.name.endswith(suffix)]
+        """Return the settings whose simplified names end in `suffix`."""
+        return [setting for setting in self.settings if simplify_name(setting.name).endswith(suffix)]
 
     @property
     def login_mode(self) -> str:
@@ -72,7 +78,7 @@ class Installation(NamedTuple):
         switches = (*self.find("oteltracingenabled"), *self.find("otelloggingenabled"))
         if {switch.value.lower() for switch in switches} == {"false"}:
             return []
-        return [setting for setting in self.find("endpoint") if "otlp" in setting.name]
+        return [setting for setting in self.find("endpoint") if "otlp" in setting.name.lower()]
 
     @property
     def has_shell(self) -> bool:
@@ -102,8 +108,13 @@ def read_installation(environment: Environment) -> Installation:
             for at in (("server", "auth", "mode"), ("runtimeDefaults", "builtinTools", "disableBash")):
                 if (value := get_field(content, *at)) is not None:
                     settings.append(Setting("".join(at), str(value), step))
-    plain = [setting._replace(name=re.sub(r"[\W_]", "", setting.name).lower()) for setting in settings]
-    return Installation(controllers, plain)
+    return Installation(controllers, settings)
+
+
+@lru_cache(maxsize=1024)
+def simplify_name(name: str) -> str:
+    """Return a name in lower case without punctuation, so that `--auth-mode` equals `AUTH_MODE`."""
+    return re.sub(r"[\W_]", "", name).lower()
 
 
 class Entrance(NamedTuple):
@@ -212,9 +223,19 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str],
         listeners = [
             get_field(parent, "sectionName") for parent in get_list(route.value, "spec", "parentRefs")
         ]
-        filters += [sorted(set(map(str, listeners)))] if listeners and all(listeners) else []
-        step = Step(f"a filter or the listener of {route.ref.kind} {route.ref.name}", route, ("spec",))
-        yield frozenset(paths), frozenset(Guard(freeze(entry), step) for entry in filters)
+        step = step_at(route, "spec")
+        guards = set()
+        for entry in filters:
+            guards.add(
+                Guard(
+                    freeze(entry),
+                    step._replace(text=f"the filter {get_field(entry, 'name') or 'externalAuth'}"),
+                )
+            )
+        if listeners and all(listeners):
+            shown = step._replace(text=f"the listener of {step.text}")
+            guards.add(Guard(frozenset(map(str, listeners)), shown, checks_callers=False))
+        yield frozenset(paths), frozenset(guards)
 
 
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
@@ -246,7 +267,7 @@ def read_guards(
     for hop in hops:
         policies += environment.graph.list_guards(hop)
         for name, value, step in _list_settings(hop, environment):
-            shown = step._replace(text=f"{name} of {step.text}")
+            shown = step._replace(text=f"{re.sub(r'[^ ]*/', '', name)} of {step.text}")
             if _ALLOWED_ADDRESSES.fullmatch(name):
                 # A route can have two Gateways, and the short list of one does not guard the other.
                 gateway = hop.ref.name if hop.ref.kind == "Gateway" else ""
@@ -255,7 +276,9 @@ def read_guards(
             elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
                 # Each of a list of middlewares is a guard.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
-                    guards.add(Guard((name, part.strip()), shown))
+                    guards.add(
+                        Guard((name, part.strip()), shown, checks_callers=bool(_CHECKS_CALLERS.search(name)))
+                    )
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.
     if environment.assumed.isdisjoint(hops):
@@ -281,8 +304,13 @@ def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
             is_istio = (policy.ref.group, key) == ("security.istio.io", "rules")
             if is_istio and get_field(policy.value, "spec", "action") in (None, "ALLOW"):
                 yield Guard((key, freeze(sections)), step, freeze(value))
+            elif key in ("ipAllowList", "ipWhiteList"):  # Traefik's
+                options = {**as_mapping(value), "sourceRange": None}
+                yield Guard((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))
             else:
-                yield Guard((key, freeze([value, sections])), step)
+                yield Guard(
+                    (key, freeze([value, sections])), step, checks_callers=bool(_CHECKS_CALLERS.search(key))
+                )
 
 
 def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:

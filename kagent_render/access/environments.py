@@ -179,10 +179,11 @@ def _list_stacks(
     stacks: dict[tuple[str, bool], _Stack] = {}
     directories = _find_loose_roots(inventory, relevant)
     for source in inventory.sources:
-        root, destination = _name_root(source.chain[0], find_project), read_destination(source)
+        outermost = _find_root(source)
+        root, destination = _name_root(outermost, find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
         is_assumed = source in left_out
-        places = [name, *parent_paths(name)] if source.chain[0].is_plain else []
+        places = [name, *parent_paths(name)] if outermost.is_plain else []
         group = next((place for place in places if place in directories), name)
         stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
         stack.destination = stack.destination or destination
@@ -226,7 +227,20 @@ def _is_flux(source: Source) -> bool:
     return source.definition is not None and source.definition.ref.kind == "Kustomization"
 
 
+def _is_argo(source: Source) -> bool:
+    return source.definition is not None and source.definition.ref.kind == "Application"
+
+
+def _find_root(source: Source) -> Source:
+    """Return the outermost source. An Application in a loose file is a root, whatever it deploys."""
+    first, *others = source.chain
+    return others[0] if first.is_plain and others and _is_argo(others[0]) else first
+
+
 def _name_root(root: Source, find_project: Callable[[Source], str]) -> str:
+    # All the charts and paths of one Application go to one cluster.
+    if root.definition and _is_argo(root):
+        return f"{root.definition.path} ({root.definition.ref.name})"
     # The Kustomizations of one Flux cluster are kept in one directory.
     if _is_flux(root):
         return posixpath.dirname(root.path).removesuffix("/flux-system") or "."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
@@ -11,8 +11,7 @@ from kagent_render.access.environments import Environment, find_environments
 from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
 from kagent_render.access.profiles import HarnessRuntime, Profile, Profiler, ProjectSettings
-from kagent_render.access.rules import RULES
-from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE
+from kagent_render.access.rules import list_grants
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.settings import effective_image
@@ -29,7 +28,6 @@ from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap, HelmSource, Source
 from kagent_render.sources.references import is_agent, is_installation
-from kagent_render.sources.substitution import list_variables
 
 
 @dataclass(eq=False)
@@ -43,12 +41,7 @@ class Access:
     @cached_property
     def grants(self) -> dict[Profile, dict[str, list[Grant]]]:
         """The grants of each profile, by the name of their rule."""
-        grants = {}
-        for profile in self.profiles:
-            grants[profile] = {
-                name: list(_mark_assumed(rule(profile), profile)) for name, rule in RULES.items()
-            }
-        return grants
+        return {profile: list_grants(profile) for profile in self.profiles}
 
     @cached_property
     def grant_set(self) -> set[Grant]:
@@ -76,36 +69,6 @@ class Access:
         for profile in self.profiles:
             by_name.setdefault(profile.name, []).append(profile)
         return by_name
-
-
-def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
-    assumed = profile.environment.assumed
-    for grant in grants:
-        # A server that was accepted while idle must not excuse the first agent that uses it.
-        more = {NOT_IN_USE} if profile.is_unused else set()
-        if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
-            if _needs_flux(grant, profile.environment):
-                continue
-            more.add(MAY_NOT_BE_DEPLOYED)
-        yield replace(grant, assumptions=grant.assumptions | more) if more else grant
-
-
-def _needs_flux(grant: Grant, environment: Environment) -> bool:
-    """Return whether a grant has a variable that Flux would substitute if its file were not turned off.
-
-    Turning an application off leaves its files behind, and their `ui.${DOMAIN}` is not a new host.
-    """
-    # `show` lists the abilities of such files, so the gate must count them too.
-    if grant.tool_power:
-        return False
-    compared = [grant.value, grant.scope, *((guard.value, guard.admits) for guard in grant.guards)]
-    names = list_variables(repr(compared).lower())  # Hosts are compared in lower case.
-    for step in grant.path:
-        if step.document in environment.turned_off and names & list_variables(
-            repr(step.document.value).lower()
-        ):
-            return True
-    return False
 
 
 def evaluate(
@@ -198,7 +161,12 @@ def _list_shared(
             continue
         # The unused servers of kagent's own chart come and go with its upgrades.
         is_from_chart = isinstance(source, HelmSource) and source in installers
-        if installers and ref.kind.endswith("MCPServer") and is_primary(document) and not is_from_chart:
+        if (
+            installers
+            and ref.kind.endswith(("MCPServer", "ToolServer"))
+            and is_primary(document)
+            and not is_from_chart
+        ):
             yield profiler.read_unused_server(document)
         # A plugin runs even if its PlatformAgent is installed from elsewhere.
         is_plugin = ref.kind == "AgentPlugin" and view.is_selected(source)

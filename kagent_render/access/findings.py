@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from difflib import SequenceMatcher
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kagent_render.access.evaluation import Access
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
-from kagent_render.access.rules import RULES
+from kagent_render.access.rules import CONVERSATIONS, RULES
 from kagent_render.access.steps import NOT_IN_USE, Guard, Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
 
 _Grants = dict[Profile, dict[str, list[Grant]]]
+_VERB: Final = re.compile(
+    r"(go(es)? to|comes from|runs with|has a new value for|can be reached through|.* unknown in) "
+)
+"""Matches the opening words that a list of predicates needs only once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,11 +65,13 @@ class Comparison:
     Attributes:
         earlier: The profiles of the base that each profile of the head continues.
         by_profile: The findings that affect each profile of the head.
+        reused: The credentials that are new to an existing agent, and pass because another agent had them.
     """
 
     findings: list[Finding] = field(default_factory=list)
     earlier: dict[Profile, list[Profile]] = field(default_factory=dict)
     by_profile: defaultdict[Profile, list[Finding]] = field(default_factory=lambda: defaultdict(list))
+    reused: list[Grant] = field(default_factory=list)
 
 
 def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison:
@@ -89,6 +96,8 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
                     baseline = own if grant.is_per_agent else shared
                     if remainder := baseline.subtract(grant):
                         gains.append(_Gain(profile, remainder, baseline.list_lost_guards(grant)))
+                    elif rule == "credential" and held and profile.document and own.subtract(grant):
+                        comparison.reused.append(grant)
             for cause, group in _group_by_cause(rule, gains, old_profiles):
                 dropped = [
                     old for old in _collect(old_grants, old_profiles, rule) if old not in access.grant_set
@@ -180,17 +189,31 @@ def _group_by_cause(
 ) -> Iterator[tuple[Step, list[_Gain]]]:
     """Group gains by the object whose edit causes them, so that ten agents of one role make one finding."""
     groups: dict[object, tuple[Step, list[_Gain]]] = {}
-    for gain in gains:
+    for gain in sorted(gains, key=lambda gain: gain.grant.is_detail):
+        # The address and route of a new server belong to the finding about its Pod.
+        if gain.grant.is_detail and (group := _find_group(groups.values(), gain)):
+            group.append(gain)
+            continue
         steps = [step for step in gain.grant.path if step.document or step.place]
         steps += sorted((guard.step for guard in gain.grant.guards if guard.step.document), key=str)
         edited = [step for step in steps if _is_edited(step, base)]
         cause = (edited or steps or [Step("")])[0]
         # All objects of a downloaded chart start at its release. If nothing on the path was edited, the cause
         # is shared, as a flag of the server is.
-        key = cause._replace(field=()).position if edited else gain.grant.subject
+        shared = rule if rule == "credential" else gain.grant.subject
+        key = cause._replace(field=()).position if edited else shared
         # It takes several objects to define a server.
         groups.setdefault((rule == "workload" and gain.grant.subject) or key, (cause, []))[1].append(gain)
     return iter(groups.values())
+
+
+def _find_group(groups: Iterable[tuple[Step, list[_Gain]]], detail: _Gain) -> list[_Gain]:
+    """Return the gains of the server that a detail is about, if there are any."""
+    names = {detail.grant.subject}
+    for server in detail.profile.servers:
+        if detail.grant.subject == f"server {server.namespace}/{server.name}":
+            names.update(pod.name for pod in server.pods)
+    return next((group for _, group in groups if group[0].grant.subject in names), [])
 
 
 def _is_edited(step: Step, base: Sequence[Profile]) -> bool:
@@ -240,7 +263,8 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
     """Write a sentence for each subject. `dropped` has the grants that only the base has."""
     texts: defaultdict[str, dict[str, None]] = defaultdict(dict)
     has_agents = any(gain.profile.document for gain in gains)
-    for _, grant, lost in gains:
+    shown = [gain for gain in gains if not gain.grant.is_detail] or gains
+    for _, grant, lost in sorted(shown, key=lambda gain: gain.grant.subject != CONVERSATIONS):
         text = grant.text
         if lost:
             names = format_names(sorted({guard.step.text for guard in lost}))
@@ -260,7 +284,7 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         suffix = ""
         if before - said:
             # Two long lists side by side are harder to read than the diff.
-            suffix = f" (before: {format_names(sorted(before - said))})" if len(parts) <= 2 else ""
+            suffix = f" (before: {_join_predicates(sorted(before - said))})" if len(parts) <= 2 else ""
         elif (
             before
             and has_agents
@@ -269,7 +293,7 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
             suffix = " (no agent used it before)"
         elif before >= parts.keys() and cause.document:
             suffix = f" ({cause.text} changed)"
-        subjects[format_names(parts) + suffix].append(subject)
+        subjects[_join_predicates(parts) + suffix].append(subject)
     sentences = []
     for predicate, alike in subjects.items():
         sentences.append(f"{'each of ' if alike[1:] else ''}{format_names(alike)} {predicate}".strip())
@@ -277,4 +301,14 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         sentences.append(NOT_IN_USE)
     elif all(gain.grant.assumptions for gain in gains):
         sentences[-1] += " (assumed)"
-    return "; ".join(sentences)
+    sentences += dict.fromkeys(gain.grant.note for gain in gains if gain.grant.note and not gain.lost)
+    return "; ".join(sentences).replace("...}", "}")
+
+
+def _join_predicates(predicates: Iterable[str]) -> str:
+    """Join `goes to a` and `goes to b` as `goes to a, b`."""
+    by_verb: defaultdict[str, list[str]] = defaultdict(list)
+    for predicate in predicates:
+        verb = match[0] if (match := _VERB.match(predicate)) else predicate
+        by_verb[verb].append(predicate.removeprefix(verb))
+    return format_names([verb + format_names(objects) for verb, objects in by_verb.items()])

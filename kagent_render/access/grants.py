@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from functools import lru_cache
+from ipaddress import ip_network
 from itertools import product
 
 from kagent_render.access.profiles import ToolPower
@@ -31,6 +33,8 @@ class Grant:
         is_indirect: Whether it takes an escalation, or a shell that bypasses a tool list.
         is_per_agent: Whether it belongs to one agent. Otherwise all agents of the environment share it.
         is_only_guards: Whether having it is no gain, so that only the loss of a guard is.
+        note: A remark for the end of the finding.
+        is_detail: Whether a finding may leave out `text` if it has more to say.
         tool_power: For an ability, the tool that gives it.
     """
 
@@ -45,6 +49,8 @@ class Grant:
     is_indirect: bool = False
     is_per_agent: bool = False
     is_only_guards: bool = False
+    note: str = field(default="", compare=False)
+    is_detail: bool = field(default=False, compare=False)
     tool_power: ToolPower | None = field(default=None, compare=False)
 
 
@@ -106,6 +112,8 @@ def _admits_no_more(old: object, new: object, key: str = "") -> bool:
     # An empty list admits everyone. A shorter list of exceptions or of conditions admits more.
     if isinstance(old, list) and isinstance(new, list) and new and not key.startswith(("not", "when")):
         return all(any(_admits_no_more(before, after) for before in old) for after in new)
+    with suppress(ValueError, TypeError):  # They are not both networks of one IP version.
+        return ip_network(str(new)).subnet_of(ip_network(str(old)))  # type: ignore[arg-type]
     return old == new
 
 

@@ -145,6 +145,16 @@ class Pod:
                         if reference.key in ("", key):
                             yield from _split(key, text, step_at(config_map, block, key))
 
+    def list_secret_templates(self) -> Iterator[Setting]:
+        """Yield the text that ExternalSecrets write into its Secrets, often a host beside its token."""
+        at = ("spec", "target", "template", "data")
+        for secret in list_secrets(self.document, self.namespace):
+            for producer in self.environment.graph.find("Secret", secret.namespace, secret.name):
+                for key, text in as_mapping(get_field(producer.value, *at)).items():
+                    if secret.key in ("*", key):
+                        literal = re.sub(r"\{\{.*?\}\}", "${secret}", str(text))
+                        yield Setting(f"variable {key}", literal, step_at(producer, *at, key))
+
 
 def _split(name: str, value: object, step: Step) -> Iterator[Setting]:
     """Yield a configuration by its top-level keys if it is YAML or JSON, or else without its comments."""

@@ -83,6 +83,7 @@ class Connection(NamedTuple):
         secrets: The Secrets that are sent there.
         tokens: Descriptions of the other credentials that are sent, such as the caller's token.
         headers: The headers with literal values.
+        label: What to call the host, if `url` only stands in for an address that we do not know.
     """
 
     url: str
@@ -91,6 +92,7 @@ class Connection(NamedTuple):
     secrets: Sequence[SecretUse] = ()
     tokens: Sequence[str] = ()
     headers: Sequence[Setting] = ()
+    label: str = ""
 
     @property
     def login(self) -> Login:

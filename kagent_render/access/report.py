@@ -130,7 +130,11 @@ def format_abilities(ways: Sequence[ToolPower]) -> str:
     """Describe several abilities that need no approval, in one sentence."""
     phrases: dict[str, list[str]] = {basis: [] for basis in _BASES}
     for group in group_by_ability(ways) or [list(ways)]:
-        phrases[group[0].basis].append(format_phrase(group))
+        phrase = format_phrase(group)
+        # Without a tool to name, say what it is that we do not know.
+        if phrase == _PHRASES[Ability.UNKNOWN]:
+            phrase += f" ({group[0].tool.origin.text})"
+        phrases[group[0].basis].append(phrase)
     forms = ("{}", "indirectly {}", "{} (assumed)")
     parts = [form.format(", ".join(said)) for form, said in zip(forms, phrases.values(), strict=True) if said]
     return f"{'; '.join(parts)}, without approval"

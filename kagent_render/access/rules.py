@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Final, ParamSpec, TypeVar, cast
 
 from kagent_render.access.catalog import load_catalog
-from kagent_render.access.entrances import list_entrances, read_guards, read_installation
+from kagent_render.access.entrances import list_entrances, read_guards, read_installation, simplify_name
 from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
@@ -25,7 +25,7 @@ from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, 
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_names, format_permissions
 from kagent_render.access.servers import Server, normalize_address
-from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Guard, Step, freeze, step_at
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url
@@ -45,11 +45,12 @@ from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.references import is_agent, is_installation
 from kagent_render.sources.routes import find_addresses, matches_selector, pod_template
+from kagent_render.sources.substitution import list_variables
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
-_CONVERSATIONS: Final = "the conversations"
+CONVERSATIONS: Final = "the conversations"
 _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|kagent-dev/kagent/.*")
 """kagent's own images. Its users trust them already, and their names change between its releases."""
 _SERVICE_URL: Final = re.compile(r"(\w+://)?[\w.-]+\.svc(\.cluster\.local)?\.?(:\d+)?(/|$)")
@@ -147,9 +148,9 @@ def _name_host(connection: Connection) -> str:
 
 @_shared
 def _list_addresses(pod: Pod) -> Iterator[Connection]:
-    """Yield the addresses outside the Pod that its variables, arguments and ConfigMaps hold."""
+    """Yield the addresses outside the Pod that its variables, arguments and configuration hold."""
     settings = [setting for container in pod.containers for setting in pod.list_settings(container)]
-    for name, value, step in (*settings, *pod.list_configuration()):
+    for name, value, step in (*settings, *pod.list_configuration(), *pod.list_secret_templates()):
         # The traces of an agent hold its conversations, whereas those of a server are only logging.
         if name.upper().endswith("NO_PROXY") or (
             pod_template(pod.document) and _LOGGING.fullmatch(f"{name}=")
@@ -177,9 +178,9 @@ def _is_own_address(address: str, pod: Pod) -> bool:
 def _list_credentials(profile: Profile) -> Iterator[Grant]:
     """Grant a Secret, a token or the conversations, and the place that gets it: a host, a Pod or a prompt.
 
-    Plain HTTP and weakened TLS are other places. So is an address in the variables of a Pod, and an outside
-    collector of kagent's traces. A Secret's origin in a secret store is granted with it, whereas its value
-    may be rotated.
+    Plain HTTP and weakened TLS, as with the controller's `*_INSECURE` switches, are other places. So is an
+    address in a Pod's variables or an ExternalSecret's template, and an outside collector of kagent's traces.
+    A Secret's origin in a secret store is granted with it, whereas its value may be rotated.
     """
     environment = profile.environment
     for connection in (*profile.hosts, *profile.skills):
@@ -196,12 +197,12 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
             yield from _list_model_credentials(document, namespace, environment)
     for step in profile.missing_models:
         text = f"go to ModelConfig {step.text}, which was not found"
-        yield Grant(("model", step.text), _CONVERSATIONS, text, (step,))
+        yield Grant(("model", step.text), CONVERSATIONS, text, (step,))
     for pod in profile.pods:
         yield from _list_pod_credentials(pod)
         # An agent's Pod has its conversations, and a proxy or a trace collector receives them.
         for connection in _list_addresses(pod):
-            yield from _send(connection._replace(tokens=[_CONVERSATIONS]), environment)
+            yield from _send(connection._replace(tokens=[CONVERSATIONS]), environment)
     yield from _list_installation_credentials(profile)
     for holder in filter(None, [profile.project.config, *(pod.document for pod in profile.pods)]):
         yield from _list_state_locations(holder)
@@ -213,7 +214,7 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
     for at, text in walk_fields(holder.value):
         if at[-2:] in (("substrate", "snapshotLocation"), ("snapshotPolicy", "location"), ("tools", "url")):
             place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
-            yield Grant(("state", place), _CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
+            yield Grant(("state", place), CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
 
 
 def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
@@ -226,14 +227,14 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
             if profile.environment.graph.routes.trace(collector.value, namespace).external_hosts:
                 receivers.append(collector)
         for _, url, step in receivers:
-            connection = Connection(url, namespace, step, tokens=[_CONVERSATIONS])
+            connection = Connection(url, namespace, step, tokens=[CONVERSATIONS])
             yield from _send(connection, profile.environment) if url else ()
         for name, value, step in installation.find("insecure"):
             # A variable, an argument and a key of its ConfigMap are the same switch.
-            peer = re.sub("^(variable|argument)|insecure$", "", name)
+            peer = re.sub("^(variable|argument)|insecure$", "", simplify_name(name))
             # The chart turns OpenTelemetry's switches on by default, and renames them in upgrades.
             if value.lower() not in ("", "false", "0") and not peer.startswith("otel"):
-                yield Grant(peer, "kagent's controller", f"connects to {peer} without verified TLS", (step,))
+                yield Grant(peer, "kagent's controller", f"turns off verified TLS with {name}", (step,))
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):
@@ -268,8 +269,9 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
     for place in hosts:
         # `ollama.ai` may be a Service in the namespace `ai`.
         shown = f"Service {host}" if place == host and _SERVICE_URL.match(connection.url) else place
+        shown = connection.label if connection.label and place == host else shown
         for token in connection.tokens:
-            verb = "go" if token == _CONVERSATIONS else "goes"
+            verb = "go" if token == CONVERSATIONS else "goes"
             yield Grant((token, place), token, f"{verb} to {shown}", path, guards=frozenset(guards))
         for secret in connection.secrets:
             yield replace(
@@ -322,7 +324,8 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
                 for at, text in fields
                 if not re.search("version|Strategy|Policy", str(at[-1]))
             )
-            name = get_field(entry, "remoteRef", "key") or get_field(entry, "extract", "key") or "an item"
+            name = get_field(entry, "remoteRef", "key") or get_field(entry, "extract", "key")
+            name = name or ("the items that a search finds" if get_field(entry, "find") else "an item")
             text = f"comes from {name} in {store.get('name') or producer.ref.kind}"
             path = tuple(step_at(document, "spec") for document in (producer, *stores))
             yield Grant((secret.title, freeze([backend, item])), secret.title, text, path)
@@ -340,14 +343,16 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
         urls += [str(get_field(copy.value, "data", str(source.get("key")))) for copy in copies]
         urls = urls or [f"https://{source.get('key')}.{source.get('name')}.configmap"]
     # Without a URL, the place is the provider. Another cloud project has another owner.
-    default = (
-        provider and provider.default_endpoint
-    ) or f"https://{settings.get('projectID') or 'api'}.{name}"
+    unnamed = f"https://{settings.get('projectID') or 'api'}.{name}"
+    default = (provider and provider.default_endpoint) or unnamed
     grants: list[Grant] = []
     for url in list(filter(None, urls)) or [default]:
         address = url if "://" in url else f"http://{url}"
         connection = read_connection(address, [(step_at(model, "spec"), namespace)], environment)
-        grants += _send(connection._replace(tokens=[_CONVERSATIONS, *connection.tokens]), environment)
+        label = f"the provider {name} {settings.get('projectID') or ''}".strip() if url == unnamed else ""
+        grants += _send(
+            connection._replace(tokens=[CONVERSATIONS, *connection.tokens], label=label), environment
+        )
         grants += _list_gateway_credentials(
             environment.graph.routes.trace(address, namespace).objects, environment
         )
@@ -415,7 +420,13 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
-            yield Grant(("url", url), subject, f"is called at a URL on {_name_host(connection)}", path)
+            yield Grant(
+                ("url", url),
+                subject,
+                f"is called at a new URL on {_name_host(connection)}",
+                path,
+                is_detail=bool(server.pods),
+            )
             yield Grant(
                 ("headers", server.address),
                 subject,
@@ -473,7 +484,7 @@ def _list_server_grants(server: Server, environment: Environment) -> list[Grant]
     subject = f"server {server.namespace}/{server.name}"
     for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps else ():
         text = "is outside the catalog" if end == subject else f"leads to {end}"
-        grants.append(Grant((server.address, end), subject, text, path))
+        grants.append(Grant((server.address, end), subject, text, path, is_detail=bool(server.pods)))
     return grants
 
 
@@ -664,9 +675,21 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
     proxy = frozenset([Guard("proxy", Step(name))] if target != name else ())
     for way, paths, guards, steps in list_entrances(environment, namespace, name):
         subject = f"Service {namespace}/{target}".replace(" /", " ")
+        note = _describe_guards(guards | proxy, target, environment)
         for path in sorted(paths):
             text = f"can be reached through {way}" + (f" at {path}" if path[1:].endswith("/*") else "")
-            yield Grant((namespace, target, way), subject, text, steps, path, guards=guards | proxy)
+            yield Grant(
+                (namespace, target, way), subject, text, steps, path, guards=guards | proxy, note=note
+            )
+
+
+def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:
+    """Say what keeps strangers out of a new way in."""
+    names = sorted({guard.step.text for guard in guards if guard.checks_callers})
+    note = f"guarded by {format_names(names)}" if names else "no login or allow list was found on the way"
+    is_kagent = service.endswith(("kagent", "kagent-ui", "kagent-controller"))
+    mode = read_installation(environment).login_mode if is_kagent else ""
+    return f"{note} (kagent's own login: {mode})" if mode else note
 
 
 @_shared
@@ -870,3 +893,38 @@ RULES: Final[Mapping[str, Callable[[Profile], Iterable[Grant]]]] = {
     "hidden-text": _list_hidden_text,
     "unread": _list_unread,
 }
+
+
+def list_grants(profile: Profile) -> dict[str, list[Grant]]:
+    """Apply every rule to a profile, and mark the grants that rest on an assumption."""
+    return {name: list(_mark_assumed(rule(profile), profile)) for name, rule in RULES.items()}
+
+
+def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
+    assumed = profile.environment.assumed
+    for grant in grants:
+        # A server that was accepted while idle must not excuse the first agent that uses it.
+        more = {NOT_IN_USE} if profile.is_unused else set()
+        if assumed and (profile.document in assumed or any(step.document in assumed for step in grant.path)):
+            if _needs_flux(grant, profile.environment):
+                continue
+            more.add(MAY_NOT_BE_DEPLOYED)
+        yield replace(grant, assumptions=grant.assumptions | more) if more else grant
+
+
+def _needs_flux(grant: Grant, environment: Environment) -> bool:
+    """Return whether a grant has a variable that Flux would substitute if its file were not turned off.
+
+    Turning an application off leaves its files behind, and their `ui.${DOMAIN}` is not a new host.
+    """
+    # `show` lists the abilities of such files, so the gate must count them too.
+    if grant.tool_power:
+        return False
+    compared = [grant.value, grant.scope, *((guard.value, guard.admits) for guard in grant.guards)]
+    names = list_variables(repr(compared).lower())  # Hosts are compared in lower case.
+    for step in grant.path:
+        if step.document in environment.turned_off and names & list_variables(
+            repr(step.document.value).lower()
+        ):
+            return True
+    return False

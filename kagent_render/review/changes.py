@@ -59,12 +59,15 @@ class Patch:
     """A line diff of a prompt, description or skill file.
 
     `path` is set only for skill files. `note` describes a mode change, or a file that cannot be diffed.
+    A configuration file has a `summary` in one line. If it `is_summarized`, the diff has nothing to add.
     """
 
     path: str
     kind: ChangeKind
     lines: tuple[str, ...] = ()
     note: str = ""
+    summary: str = ""
+    is_summarized: bool = False
 
 
 @dataclass(frozen=True, slots=True)

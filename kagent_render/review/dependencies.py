@@ -25,14 +25,14 @@ from kagent_render.review.changes import (
     NEWLY_USED_NOTE,
     Change,
     ChangeKind,
-    Patch,
     unconfirmed,
 )
 from kagent_render.review.entrypoints import find_new_place
 from kagent_render.review.facts import REDACTED, Fact
-from kagent_render.review.fields import FieldChange, combine, compare_objects, yaml_diff
+from kagent_render.review.fields import FieldChange, combine, compare_objects
 from kagent_render.review.model import SubjectSnapshot
 from kagent_render.review.sides import AgentVersion, Side
+from kagent_render.review.summary import yaml_diff
 from kagent_render.review.textdiff import hide_plugin_values
 from kagent_render.review.topics import Effect
 from kagent_render.sources.built import with_default_namespace
@@ -415,14 +415,14 @@ def describe_edit(document: Document, old: dict[str, Any] | None, new: dict[str,
             hide_plugin_values(shown_old, shown_old),
             hide_plugin_values(shown_new, shown_old),
         )
-    kind, lines = ChangeKind.between(old, new), yaml_diff(shown_old, shown_new)
+    kind, patch = ChangeKind.between(old, new), yaml_diff(shown_old, shown_new)
     return Change(
         topics.DEPENDENCY,
         "",
         _title(document),
         kind,
         combine(field.effect for field in fields),
-        patches=(Patch("", kind, lines),) if lines else (),
+        patches=(replace(patch, kind=kind),) if patch.lines else (),
         note=NEW_VALUES_NOTE if old and has_new_values else "",
         detail=_name_fields(fields),
     )

@@ -354,7 +354,7 @@ class _ReviewBuilder:
             tuple(self._access.findings),
             len(head.access),
         )
-        return add_overview(review, base, head)
+        return add_overview(review, base, head, self._access)
 
     def _add_project(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
         """Compare a project's settings, output and tests. One of its two versions may be missing."""

@@ -13,13 +13,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-import yaml
-
 from kagent_render.access.hidden import adds_hidden_text
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.providers import PROVIDERS
-from kagent_render.review.textdiff import config_diff
 from kagent_render.review.topics import Effect
 
 Rule = Callable[[Any, Any], Effect | None]
@@ -229,22 +226,3 @@ def combine(effects: Iterable[Effect]) -> Effect:
     """Return the effect of several changes together. Narrowing one thing does not excuse widening another."""
     found = set(effects)
     return next((effect for effect in (Effect.WIDENS, Effect.NARROWS) if effect in found), Effect.NEUTRAL)
-
-
-class _Dumper(yaml.SafeDumper):
-    """Writes multi-line strings as blocks, so that a diff shows only the lines that changed."""
-
-    def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> yaml.ScalarNode:
-        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
-
-    def ignore_aliases(self, _data: Any) -> bool:
-        return True
-
-
-def yaml_diff(old: Any, new: Any) -> tuple[str, ...]:
-    """Return a unified diff of two values as YAML, with credentials redacted. None is an absent object."""
-    texts = [
-        yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=10**6) if value else ""
-        for value in (old, new)
-    ]
-    return config_diff(texts[0], texts[1])

@@ -8,19 +8,21 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from kagent_render.access.findings import Comparison
 from kagent_render.access.report import format_names, format_tools
+from kagent_render.access.rules import CONVERSATIONS
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.common.formats.document import Document
 from kagent_render.review import topics
 from kagent_render.review.changes import ChangeKind
-from kagent_render.review.fields import yaml_diff
 from kagent_render.review.model import Review
 from kagent_render.review.sides import Side
-from kagent_render.review.summary import format_objects, summarize_diff
+from kagent_render.review.summary import format_objects, yaml_diff
 from kagent_render.review.unreviewed import diff_file
 from kagent_render.review.wording import tool_name
 from kagent_render.sources.inventory import has_changed
+from kagent_render.sources.kinds import HelmSource
 from kagent_render.sources.references import is_agent
 from kagent_render.sources.routes import pod_template
 
@@ -32,7 +34,7 @@ _Objects = dict[tuple[str, str], list[Document]]
 """The copies of each object, by its kind and name."""
 
 
-def add_overview(review: Review, base: Side, head: Side) -> Review:
+def add_overview(review: Review, base: Side, head: Side, comparison: Comparison) -> Review:
     """Return the review with its `causes` and `unused`."""
     old, new = _index_objects(base), _index_objects(head)
     causes = [*_describe_builds(base, head, review), *_describe_installation(base, head, review)]
@@ -44,6 +46,8 @@ def add_overview(review: Review, base: Side, head: Side) -> Review:
     # If all findings are in untouched files, a kustomization may have started to include those.
     if files and not edited and not causes:
         causes += _describe_kustomizations(base, head)
+    causes += _describe_releases(base, head, is_explained=bool(causes) or not review.findings)
+    causes += _explain_verdict(base, head, review, comparison)
     unused = _describe_unused(old, new, base, head)
     return replace(review, causes=tuple(dict.fromkeys(causes)), unused=tuple(unused))
 
@@ -88,7 +92,8 @@ def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
     elif edited := [label for label in after if after[label] in (file.message for file in review.unreviewed)]:
         yield f"the build of {format_list(edited, 2)} fails both before and after this edit"
     if repaired := _list_built_only_in(head, base):
-        yield f"repairs the build of {format_list(repaired, 2)}, so what it deploys may count as new"
+        effect = ", so what it deploys counts as new" if review.findings else ""
+        yield f"repairs the build of {format_list(repaired, 2)}{effect}"
 
 
 def _list_installations(side: Side) -> list[str]:
@@ -184,6 +189,51 @@ def _describe_tools(review: Review) -> Iterator[str]:
                 yield f"{verb} tools ({format_tools(sorted(names))})"
 
 
+def _describe_releases(base: Side, head: Side, *, is_explained: bool) -> Iterator[str]:
+    """Quote the edit of a downloaded chart's values, since all other lines describe only its output."""
+    ignored: set[str] = set()
+    for source in base.inventory.sources:
+        ignored.update(source.list_ignored_switches() if isinstance(source, HelmSource) else ())
+    for source in head.inventory.sources:
+        if not (isinstance(source, HelmSource) and source.label in head.charts and source.is_built):
+            continue
+        for path in () if is_explained else sorted({source.path, *source.inputs}):
+            if summary := diff_file(base, head, path).summary:
+                yield f"edits {path} ({summary})"
+        if switches := [name for name in source.list_ignored_switches() if name not in ignored]:
+            yield f"this chart ignores {format_list(switches, 1)}, so those agents are on"
+
+
+def _explain_verdict(base: Side, head: Side, review: Review, comparison: Comparison) -> Iterator[str]:
+    """Say what the findings, or their absence, would leave the reader to wonder about."""
+    if any(finding.agents for finding in review.findings):
+        # The files that were not reviewed come last, but may give the same agents a cloud role.
+        unread = {finding.file for finding in review.findings if finding.rule == "unread"}
+        for file in [file for file in review.unreviewed if file.path in unread and file.patch.summary][:1]:
+            yield f"edits the unread {file.path} ({file.patch.summary})"
+    if review.findings:
+        return
+    if places := dict.fromkeys(grant.text for grant in comparison.reused if grant.subject == CONVERSATIONS):
+        yield f"more conversations {format_names(places)}, where those of another agent already went"
+    if started := _list_deployed(head, by_hand=False) & _list_deployed(base, by_hand=True) - _list_deployed(
+        base, by_hand=False
+    ):
+        yield (
+            f"Flux or Argo CD starts to deploy {format_names(sorted(started))}; this is no new risk,"
+            " because the manifests in Git already counted as applied by hand"
+        )
+
+
+def _list_deployed(side: Side, *, by_hand: bool) -> set[str]:
+    """Name the agents that Flux or Argo CD deploys or, with `by_hand`, the others."""
+    names: set[str] = set()
+    for source in side.inventory.sources:
+        kinds = {outer.definition.ref.kind for outer in source.chain if outer.definition}
+        if kinds.isdisjoint(("Kustomization", "Application")) == by_hand and source.is_built:
+            names.update(document.ref.name or "" for document in source.objects if is_agent(document))
+    return names
+
+
 def _describe_kustomizations(base: Side, head: Side) -> Iterator[str]:
     inputs: set[str] = set()
     for source in head.inventory.sources:
@@ -192,9 +242,7 @@ def _describe_kustomizations(base: Side, head: Side) -> Iterator[str]:
     edits = []
     for path in sorted(inputs):
         if path.endswith("kustomization.yaml") and has_changed(base.inventory, head.inventory, path):
-            edits.append(
-                f"{path} ({summarize_diff(diff_file(base, head, path).lines).text or 'see its diff'})"
-            )
+            edits.append(f"{path} ({diff_file(base, head, path).summary or 'see its diff'})")
     if edits:
         yield f"edits {format_list(edits, 2)}"
 
@@ -216,8 +264,13 @@ def _describe_unused(
             continue
         before, after = ([copy.value.get("spec") for copy in side.get(key, ())] for side in (old, new))
         if edited := [spec for spec in after if spec not in before]:
-            earlier = next(({"spec": spec} for spec in before if spec not in after), {})
-            summary = summarize_diff(yaml_diff(earlier, {"spec": edited[0]})).text
-            yield ChangeKind.CHANGED if earlier else ChangeKind.ADDED, f"{' '.join(key)}: {summary}"
+            earlier = next((spec for spec in before if spec not in after), None)
+            if earlier:
+                yield ChangeKind.CHANGED, f"{' '.join(key)}: {yaml_diff(earlier, edited[0]).summary}"
+            else:
+                yield (
+                    ChangeKind.ADDED,
+                    f"{key[0]} {yaml_diff(None, {key[1]: edited[0]}).summary.removeprefix('adds ')}",
+                )
         elif not after and not any(map(head.has_failed, base.inventory.owners[document])):
             yield ChangeKind.REMOVED, " ".join(key)

@@ -1,23 +1,35 @@
-"""Say in one line what the diff of a configuration file changes, such as `image.tag 1.2 → 1.3`.
+"""Say in one line how a configuration file changes, such as `image.tag 1.2 → 1.3`.
 
-This reads the diff after redaction, so it shows nothing that the diff would not.
+Settings are found by indentation, so templates and Terraform work too. Names and values come from the
+redacted text, so a summary shows nothing that the diff would hide.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
 
+import yaml
+
+from kagent_render.access.hidden import reveal
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.textdiff import Redactor, config_diff, redact_settings
+from kagent_render.sources.units import strip_comments
 
 _MAX_ITEMS: Final = 4
+_MAX_FILES: Final = 3
 _MAX_VALUE_CHARS: Final = 100
 _SETTING: Final = re.compile(r"""([\w./"-]+)(?::(?: +|$)| += +)(.*)""")
 """Matches a key and its value in YAML, JSON or Terraform."""
+_BLOCK: Final = re.compile(r"""(?:\S+ )*"?([\w-]+)"? (\{)""")
+"""Matches the first line of a Terraform block."""
+_SECTION: Final = re.compile(r'---|(resource|module|variable|data|output|provider) "|locals ')
 _NOTABLE: Final = re.compile(
-    r"(?i)url|host|endpoint|secret|image|(model|provider|default|cmd|command|args)$|auth|tls|toolNames|rbac|ingress"
+    r"(?i)url|host|endpoint|secret|image|(model|provider|default|cmd|command|args)\b|auth|tls|toolNames|rbac|ingress"
 )
 """Matches the names of the settings that say where data goes, what runs and who may call it."""
 _DEFINITION: Final = re.compile(
@@ -43,11 +55,22 @@ _FIRST_KINDS: Final = (
 """The endings of the kinds that a reviewer looks for first."""
 
 
-class DiffSummary(NamedTuple):
-    """One line about a diff. If it `is_complete`, the diff has nothing to add."""
+_PROSE: Final = re.compile(r"(?i)(systemMessage|prompt|description|instructions)$")
+_WRAPPERS: Final = ("spec", "template", "data", "values", "valuesObject", "helm", "metadata", "value")
+"""The keys that lengthen a setting's name without saying anything."""
+
+_Path = tuple[str, ...]
+"""The `KIND NAME` of an object or Terraform resource, if there is one, and then the keys of a value."""
+
+
+class _Value(NamedTuple):
+    """A setting's redacted value. If that is hidden, `secret` has the line, which is only ever compared."""
 
     text: str
-    is_complete: bool
+    secret: str
+
+
+_Settings = dict[_Path, list[_Value]]
 
 
 def format_objects(objects: Iterable[tuple[str, str]]) -> str:
@@ -63,102 +86,185 @@ def format_objects(objects: Iterable[tuple[str, str]]) -> str:
 
 
 def summarize_files(patches: Sequence[Patch]) -> str:
-    """Say what the diffs of some unread files do: which objects come and go, and which settings change."""
-    old, new = _join_lines(patches, "-"), _join_lines(patches, "+")
-    if all(map(_is_reformatted, patches)):
-        return "changes only whitespace"
-    before, after = _list_definitions(old), _list_definitions(new)
-    parts = []
-    if _INSTALLS_KAGENT.search(new) and not _INSTALLS_KAGENT.search(old) and "chart" not in old:
-        parts.append("installs kagent")
-    for verb, objects, others in (("adds", after, before), ("deletes", before, after)):
-        if names := format_objects(found for found in objects if found not in others):
-            parts.append(f"{verb} {names}")
-    lines: list[str] = []
-    for patch in patches:
-        # The name of a whole new object says more than its first few fields.
-        is_named = patch.kind is ChangeKind.ADDED or _DEFINITION.search(_join_lines([patch], "+"))
-        if patch.kind is not ChangeKind.REMOVED and not (parts and is_named):
-            lines += (re.sub(r" +# .*", " ", line) for line in patch.lines)
-    parts.append(summarize_diff(lines).text)
-    is_deleted = all(patch.kind is ChangeKind.REMOVED for patch in patches)
-    return "; ".join(filter(None, parts)) or ("deleted" if is_deleted else patches[0].note)
+    """Join the summaries of some unread files."""
+    summaries = list(dict.fromkeys(patch.summary for patch in patches if patch.summary))
+    if summaries[_MAX_FILES:]:
+        summaries[_MAX_FILES:] = ["and more in other files"]
+    return "; ".join(summaries) or patches[0].note
 
 
-def _is_reformatted(patch: Patch) -> bool:
-    old, new = _join_lines([patch], "- "), _join_lines([patch], "+ ")
-    # Whitespace has meaning in YAML, and a hidden value may have changed.
-    is_comparable = patch.path.endswith(".tf") and "not shown" not in _join_lines([patch], "+")
-    return is_comparable and old != new and old.split() == new.split()
+class _Dumper(yaml.SafeDumper):
+    """Writes multi-line strings as blocks, so that a diff shows only the lines that changed."""
+
+    def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> yaml.ScalarNode:
+        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
+
+    def ignore_aliases(self, _data: Any) -> bool:
+        return True
 
 
-def _join_lines(patches: Iterable[Patch], signs: str) -> str:
-    return "".join(f"{line[1:]}\n" for patch in patches for line in patch.lines if line[:1] in signs)
+def yaml_diff(old: Any, new: Any) -> Patch:
+    """Return a unified diff of two values as YAML, with credentials redacted. None is an absent object."""
+    texts = [
+        yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=10**6) if value else ""
+        for value in (old, new)
+    ]
+    return diff_settings(texts[0], texts[1])
 
 
-def _list_definitions(text: str) -> list[tuple[str, str]]:
-    return [(found[1] or found[3], found[2] or found[4]) for found in _DEFINITION.finditer(text)]
-
-
-def summarize_diff(lines: Sequence[str]) -> DiffSummary:
-    """Name the first few settings that the lines of a unified diff change, add or remove."""
-    values: dict[str, dict[str, list[str]]] = {}
-    edits = [*_list_edits(lines, "+"), *_list_edits(lines, "-")]  # What is new matters most.
-    for sign, name, value in edits:
-        values.setdefault(name, {"-": [], "+": []})[sign].append(value)
-    # A line without a value can matter too, as `allow:` in place of `deny:` does.
-    is_complete = len(values) <= _MAX_ITEMS and len(edits) == sum(line[:1] in "+-" for line in lines)
-    if len(values) > _MAX_ITEMS:
-        values.pop("apiVersion", None)
-        values = dict(sorted(values.items(), key=lambda item: not _NOTABLE.search(item[0])))
-    items = []
-    for name, by_sign in values.items():
-        old, new = _format_values(by_sign["-"]), _format_values(by_sign["+"])
-        is_complete &= bool(name) and old != new and "…" not in old + new
-        if old == new:  # It has moved, or the difference is hidden.
-            words = ["changes", name or "a line"]
-        elif old and new:
-            words = [name, old, "→", new]
-        else:
-            words = ["adds" if new else "removes", name, new or old]
-        items.append(" ".join(filter(None, words)))
+def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -> Patch:
+    """Return the redacted diff of two versions of a configuration, with its summary. Either may be empty."""
+    kind, lines = ChangeKind.between(before or None, after or None), config_diff(before, after, redact)
+    if not lines:
+        return Patch("", ChangeKind.CHANGED)
+    old, new = _read_settings(before, redact), _read_settings(after, redact)
+    items = (
+        ["installs kagent"]
+        if _INSTALLS_KAGENT.search(after) and "chart" not in before and not _INSTALLS_KAGENT.search(before)
+        else []
+    )
+    # The name of a whole object says more than its first few fields.
+    old_objects, new_objects = (dict.fromkeys(path[0] for path in side) for side in (old, new))
+    for verb, objects, others in (("adds", new_objects, old_objects), ("deletes", old_objects, new_objects)):
+        if names := [name.partition(" ")[::2] for name in objects if name and name not in others]:
+            items.append(f"{verb} {format_objects(names)}")
+    if not after or (items and not before):
+        return Patch("", kind, lines, summary="; ".join(items) or "deleted")
+    kept = {"", *(old_objects.keys() & new_objects.keys())}
+    old, new = ({path: side[path] for path in side if path[0] in kept} for side in (old, new))
+    edits = _describe_edits(old, new)
+    items += sorted(edits, key=lambda edit: not _NOTABLE.search(edit)) if edits[_MAX_ITEMS:] else edits
     if items[_MAX_ITEMS:]:
         items[_MAX_ITEMS:] = [f"and {len(items) - _MAX_ITEMS} more"]
-    return DiffSummary("; ".join(filter(None, items)), is_complete)
+    has_same_words = sorted(strip_comments(before).split()) == sorted(strip_comments(after).split())
+    summary = "; ".join(items) or (
+        "changes only comments, formatting or order" if has_same_words else "see its diff"
+    )
+    # The diff may go only if the summary has the end of each of its lines, which is the value.
+    endings = [line[1:].split()[-1] for line in lines if line[0] in "+-" and line[1:].strip()]
+    words = {word.strip("(),;") for word in summary.split()}
+    is_complete = (
+        0 < len(endings) <= 2 * _MAX_ITEMS
+        and not re.search("…| more|changes ", summary)
+        and set(endings) <= words
+    )
+    return Patch("", kind, lines, summary=summary, is_summarized=is_complete)
 
 
-def _list_edits(lines: Iterable[str], side: str) -> Iterator[tuple[str, str, str]]:
-    """Yield the sign, name and value of each line with the sign `side`. A name includes its parents."""
+def _read_settings(text: str, redact: Redactor) -> _Settings:
+    lines = reveal(text).split("\n")
+    shown = redact(lines)
+    starts = [0, *(index for index, line in enumerate(lines) if _SECTION.match(line)), len(lines)]
+    settings: _Settings = {}
+    for start, end in pairwise(starts):
+        found = _DEFINITION.search("\n".join(shown[start:end]))
+        title = " ".join(filter(None, found.groups())) if found else ""
+        for keys, value in _walk_lines(lines[start:end], shown[start:end]):
+            settings.setdefault((title, *keys), []).append(value)
+    return settings
+
+
+def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[list[str], _Value]]:
+    """Yield each value with the keys above it. An item of a list is known by its `name`."""
     parents: list[tuple[int, str]] = []
-    for line in lines:
-        sign, text = line[:1], line[1:].strip()
-        if sign == "@":
-            parents.clear()
-        if sign not in (side, " ") or text.startswith(("#", "//")) or not text.strip("{}[](),-"):
+    for line, redacted in zip(lines, shown, strict=True):
+        indent = len(line) - len(line.lstrip())
+        if parents and _PROSE.search(parents[-1][1]) and indent > parents[-1][0]:
+            yield [key for _, key in parents], _Value("", line.strip())
+            continue
+        text = strip_comments(redacted).strip().removesuffix(",")
+        if text.startswith("//") or not text.strip("{}[](),- "):
             continue
         entry = text.removeprefix("- ")
-        column = line.index(entry, 1)
         # An item of a list starts before its first key, so that it ends the previous item.
-        start = column if entry == text else column - 1
+        start, column = (indent, indent) if entry == text else (indent + 1, indent + 2)
         parents = [parent for parent in parents if parent[0] < start]
-        names = [name for _, name in parents if name != "spec"]
-        setting = _SETTING.fullmatch(entry)
-        key, value = setting.groups() if setting else ("", entry)
-        if key == "name" and entry != text:
-            parents.append((start, value))
-            key = ""
-        elif value in ("", "{", "[", "|", "|-"):
+        keys = [key for _, key in parents]
+        setting = _SETTING.fullmatch(entry) or _BLOCK.fullmatch(entry)
+        key, value = (setting[1].strip('"'), setting[2]) if setting else ("", entry)
+        if value in ("", "{", "[", "|", "|-", ">", ">-"):
             parents.append((column, key))
-            continue
-        if key not in ("", "value"):
-            names.append(key)
-        if sign == side:
-            yield sign, ".".join(names[-3:]), value
+        elif key == "name" and entry != text:
+            parents.append((start, value))
+            yield [*keys, value], _Value("", "")
+        else:
+            yield [*keys, key] if key else keys, _Value(value, line.strip() if line != redacted else "")
 
 
-def _format_values(values: Sequence[str]) -> str:
-    is_repeated = len(values) > 1 and len(set(values)) == 1
-    value = f"{values[0]} ({len(values)} times)" if is_repeated else " ".join(values)
+def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
+    """Word the changed values first, and then the blocks of settings that move, come or go."""
+    changed = [path for path in new if path in old and Counter(old[path]) != Counter(new[path])]
+    added, removed = _list_own_blocks(new, old), _list_own_blocks(old, new)
+    names = _name_settings([*changed, *added, *removed])
+    # The settings that change in the same way share an item.
+    alike: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for path in changed:
+        gone, come = (
+            _format_values((Counter(first[path]) - Counter(second[path])).elements())
+            for first, second in ((old, new), (new, old))
+        )
+        if gone == come:  # The difference is hidden.
+            alike["changes", ""].append(names[path] or "a line that is not shown")
+        elif gone and come:
+            alike["", f"{gone} → {come}"].append(names[path])
+        else:
+            alike["adds" if come else "removes", come or gone].append(names[path])
+    for path, block in added.items():
+        # Two unrelated settings are often both `true`, so a move needs a value that is not as common.
+        twins = [twin for twin in removed if removed[twin] == block and len(_format_block(block)) > 5]
+        if twins:
+            del removed[twins[0]]
+            alike["moves", f"to {names[path]}"].append(names[twins[0]])
+        else:
+            alike["adds", _format_block(block)].append(names[path])
+    for path, block in removed.items():
+        alike["removes", _format_block(block) if len(block) <= 2 else ""].append(names[path])
+    return [
+        " ".join(filter(None, [verb, format_list(found, 3), value])) for (verb, value), found in alike.items()
+    ]
+
+
+def _list_own_blocks(settings: _Settings, others: _Settings) -> dict[_Path, _Settings]:
+    """Return the largest blocks of `settings` that `others` lacks, each with its content."""
+    known = {path[:length] for path in others for length in range(len(path) + 1)}
+    blocks: dict[_Path, _Settings] = {}
+    for path, values in settings.items():
+        if path not in others:
+            length = 2
+            while length < len(path) and (path[:length] in known or path[length - 1] in _WRAPPERS):
+                length += 1
+            blocks.setdefault(path[:length], {})[path[length:]] = values
+    return blocks
+
+
+def _name_settings(paths: Sequence[_Path]) -> dict[_Path, str]:
+    """Name each setting by its last three keys, or in full if that is ambiguous."""
+    short = {path: _join_keys(path[1:], 3) or "".join(path[1:][-1:]) for path in paths}
+    counts = Counter(short.values())
+    for path, name in short.items():
+        if counts[name] > 1:
+            short[path] = f"{path[0]} {'.'.join(path[1:])}".strip()
+    return short
+
+
+def _join_keys(keys: Sequence[str], limit: int) -> str:
+    return ".".join([key for key in keys if key not in _WRAPPERS][-limit:])
+
+
+def _format_block(block: _Settings) -> str:
+    """Return a single value, or the most notable settings of a block in parentheses."""
+    entries = []
+    for keys, values in block.items():
+        if text := _format_values(values):
+            entries.append((_join_keys(keys, 2), text))
+    if not any(name for name, _ in entries):
+        return " ".join(text for _, text in entries)
+    entries.sort(key=lambda entry: not _NOTABLE.search(entry[0]))
+    return f"({format_list([' '.join(entry).strip() for entry in entries], _MAX_ITEMS)})"
+
+
+def _format_values(values: Iterable[_Value]) -> str:
+    text = " ".join(dict.fromkeys(value.text for value in values)).strip()
     # The long actions of a Helm template would crowd out everything else.
-    value = re.sub(r"\{\{[^{}]{30,}\}\}", "{{…}}", value)
-    return value if len(value) <= _MAX_VALUE_CHARS else f"{value[:_MAX_VALUE_CHARS]}…"
+    text = re.sub(r"\{\{[^{}]{60,}\}\}", "{{…}}", text)
+    return text if len(text) <= _MAX_VALUE_CHARS else f"{text[:_MAX_VALUE_CHARS]}…"

@@ -11,7 +11,8 @@ from typing import Final
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, NEW_VALUES_NOTE, ChangeKind, Patch
 from kagent_render.review.model import Unreviewed
 from kagent_render.review.sides import Side
-from kagent_render.review.textdiff import config_diff, redact_settings
+from kagent_render.review.summary import diff_settings
+from kagent_render.review.textdiff import redact_settings
 from kagent_render.sources.inventory import has_changed
 from kagent_render.sources.kinds import Gap
 from kagent_render.sources.units import COMMAND
@@ -91,11 +92,10 @@ def diff_file(base: Side, head: Side, path: str) -> Patch:
     is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):
         return Patch("", kind, note="the file may hold secrets, so it is not shown" if old != new else "")
-    return Patch(
-        "",
-        kind,
-        config_diff(old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)),
+    patch = diff_settings(
+        old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)
     )
+    return replace(patch, kind=kind)
 
 
 def _without_ciphertext(data: bytes) -> bytes:

@@ -28,7 +28,6 @@ from kagent_render.review.changes import (
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX
 from kagent_render.review.fields import combine
 from kagent_render.review.model import Subject
-from kagent_render.review.summary import summarize_diff
 from kagent_render.review.textdiff import common_prefix_length
 from kagent_render.review.topics import Effect, Topic
 
@@ -122,7 +121,8 @@ def _is_implied(change: Change, is_new: bool, by_topic: defaultdict[Topic, list[
         if topic == topics.SETTING and not is_new and change.name.startswith(f"{edit.name}: "):
             return "not shown" not in "".join(edit.patches[0].lines)
     # The settings of a server come and go with it.
-    if change.effect is Effect.NEUTRAL and topic != topics.DEFINITION:
+    is_gone = topic == topics.SETTING and change.kind is ChangeKind.REMOVED
+    if is_gone or (change.effect is Effect.NEUTRAL and topic != topics.DEFINITION):
         for server in by_topic[topics.SERVER]:
             if server.kind is not ChangeKind.CHANGED and _server_name(change) == _server_name(server):
                 return True
@@ -208,11 +208,7 @@ def _make_line(group: Sequence[Change], text: str, explains_widening: bool) -> L
         patches += [
             replace(patch, path=patch.path or (change.name if group[1:] else "")) for patch in change.patches
         ]
-    if (
-        not explains_widening
-        and _is_object_edit(first)
-        and summarize_diff(first.patches[0].lines).is_complete
-    ):
+    if not explains_widening and _is_object_edit(first) and first.patches[0].is_summarized:
         patches = []
     return Line(
         SIGNS[kind],
@@ -283,6 +279,8 @@ def _write_tools(group: Sequence[Change], subject: Subject) -> str:
         (change for change in group if change.topic == topics.TOOL),
         key=lambda tool: _rank_tool(tool, subject),
     )
+    if not tools and group[0].topic == topics.SERVER:
+        return f"MCP server {_server_name(group[0])}{address}"
     if not tools:
         return f"{group[0].topic.title}s of {_server_name(group[0])}{address}"
     free = [
@@ -333,7 +331,7 @@ def _is_object_edit(change: Change) -> bool:
 def _write_objects(group: Sequence[Change], _subject: Subject) -> str:
     names = format_list((change.name for change in group), 6) or "the output"
     if _is_object_edit(group[0]):
-        return f"{names}: {summarize_diff(group[0].patches[0].lines).text or group[0].detail}"
+        return f"{names}: {group[0].patches[0].summary or group[0].detail}"
     return names
 
 

@@ -89,6 +89,7 @@ class Inventory:
         self._reached: set[Document] = set()
         self._needs = Needs(set(), [], set())
         self._releases: list[HelmSource] = []
+        self._outdated: list[Source] = []
         self._is_indexed = False
         self._discover([HelmSource(self.context, label, release) for label, release in listed])
 
@@ -247,7 +248,7 @@ class Inventory:
             return True
         # A deployer in a plain file is found both as an outermost source and in that file.
         parents = (new.parent, None) if new.parent and new.parent.is_plain else (new.parent,)
-        namesakes = [source for source in self.sources if source.label == new.label]
+        namesakes = [source for source in (*self.sources, *self._outdated) if source.label == new.label]
         return any(source.parent in parents and source.identity == new.identity for source in namesakes)
 
     def _build_deployers(self) -> None:
@@ -283,6 +284,10 @@ class Inventory:
         ]
 
     def _build(self, source: Source) -> None:
+        # A release's values may turn up in a later build. Its defaults must not stay to excuse anything.
+        for earlier in list(filter(source.replaces, self.sources)):
+            self._outdated.append(earlier)
+            self.sources = [other for other in self.sources if earlier not in other.chain]
         if source.is_plain or source not in self.sources:
             self.sources.append(source)
         source.is_tried, self._is_indexed = True, False

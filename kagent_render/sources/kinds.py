@@ -18,7 +18,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.json import text_digest
-from kagent_render.manifests.objects import get_field, get_list, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, MANIFEST_SUFFIXES
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import (
@@ -46,7 +46,14 @@ from kagent_render.sources.references import is_agent
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
-from kagent_render.sources.units import CREDENTIAL_KEY, digest_units, normalize, read_set_flag, split_values
+from kagent_render.sources.units import (
+    CREDENTIAL_KEY,
+    digest_units,
+    normalize,
+    read_set_flag,
+    read_switches,
+    split_values,
+)
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -236,6 +243,10 @@ class Source:
     def list_prerequisites(self) -> list[Source]:
         """Return the sources to build before this one."""
         return []
+
+    def replaces(self, _earlier: Source, /) -> bool:
+        """Return whether this is a more complete reading of an earlier source."""
+        return False
 
     def list_claimed(self) -> set[str]:
         """Return the inputs that are not deployed as they are written."""
@@ -667,6 +678,10 @@ class KustomizeSource(Source):
             units = [edits] if dropped.key == "helmcharts" else [[content, edits]]
         elif has_agents and dropped.key != "helmcharts":
             units = [without_version]
+        # One missing file, in any application, keeps all of the build's kagent objects from being applied.
+        blocks_kagent = error.reason is Reason.BUILD_FAILED and any(map(is_primary, self.objects))
+        if blocks_kagent:
+            units.append("the build fails")
         if dropped.key == "helmcharts":
             # The chart is a source of its own, but kustomize would go on to edit its objects.
             if edits:
@@ -678,7 +693,7 @@ class KustomizeSource(Source):
                 )
         elif dropped.owner is self.candidate.plan or mentions_kagent(owner_text):
             self._add_gap(error, [content, edits], inputs, units)
-        elif any(map(is_agent, self.objects)):
+        elif blocks_kagent or any(map(is_agent, self.objects)):
             # Another application in the same build: adding a remote base counts, but upgrading it does not.
             self._add_gap(error, [dropped.owner.path, without_version], inputs, units)
 
@@ -799,6 +814,21 @@ class HelmSource(Source):
             owner for document in self.release.objects for owner in self.context.owners.get(document, ())
         ]
         return [*self.chain[:-1], *owners]
+
+    def replaces(self, earlier: Source, /) -> bool:
+        """See `Source`."""
+        return (
+            isinstance(earlier, HelmSource)
+            and (earlier.parent, earlier.definition, earlier.label)
+            == (self.parent, self.definition, self.label)
+            and len(earlier.release.unread_values) > len(self.release.unread_values)
+        )
+
+    def list_ignored_switches(self) -> list[str]:
+        """Return the values that should turn off an agent of kagent's chart, but that it ignores."""
+        agents = {document.ref.name for document in self.objects if is_agent(document)}
+        states = read_switches([*self._values, *map(read_set_flag, self.release.flags)])
+        return [name for name, state in states.items() if state is False and name.split(".")[-2] in agents]
 
     def list_claimed(self) -> set[str]:
         """Return the files that Helm uses. A chart's directory may also hold manifests and other values."""

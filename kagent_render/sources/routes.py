@@ -179,7 +179,10 @@ class Routes:
         documents = [workload]
         for reference in list_data_references(workload):
             if reference.kind == "ConfigMap":
-                documents += self.find(workload.ref.namespace or "", "ConfigMap", reference.name)
+                found = self.find(workload.ref.namespace or "", "ConfigMap", reference.name)
+                # Without a namespace, a workload would read the ConfigMaps of all its namesakes.
+                own = [copy for copy in found if copy.path == workload.path and not workload.ref.namespace]
+                documents += own or found
         return documents
 
     def list_gateways(self, route: Document) -> Iterator[Document]:

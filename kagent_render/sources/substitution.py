@@ -107,13 +107,12 @@ class Variables:
         if value is None:
             self.undefined.add(problem := f"the variable `{name}` is not defined")
             return _mark(problem, name)
-        if length and not operator and MARKER_PREFIX not in value:
+        # An operator can turn an unknown value into any other, so it must show in the result.
+        if problems := list(read_markers(value)):
+            return value + (_mark(problems[0], name, length + operator) if length or operator else "")
+        if length and not operator:
             return str(len(value.encode()))
-        return (
-            value
-            if MARKER_PREFIX in value
-            else _apply_operator(name, value, f"?{operator}" if length else operator)
-        )
+        return _apply_operator(name, value, f"?{operator}" if length else operator)
 
 
 def _apply_operator(name: str, value: str, operator: str) -> str:
@@ -197,7 +196,7 @@ def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldP
     If the expression has a default or another operator, a digest of that follows the dots.
     """
     if isinstance(value, str):
-        found.extend((path, problem) for problem in read_markers(value))
+        found.extend((path, problem) for problem in dict.fromkeys(read_markers(value)))
         return _MARKER.sub(r"${\2...\3}", value)
     if isinstance(value, list):
         return [take_unresolved(item, found, (*path, index)) for index, item in enumerate(value)]

@@ -156,6 +156,10 @@ class UnreadFinder:
             return None  # The file is commented out. Beyond ASCII, YAML has other line breaks.
         if (_SCRIPT.search(path) or _HELM_COMMAND.search(data)) and (gap := self._check_script(path)):
             return gap
+        # A suite of helm-unittest quotes the objects that it expects.
+        suites = self._checkout.documents(path) if path.endswith("_test.yaml") else []
+        if suites and all("tests" in suite.value and not suite.ref.kind for suite in suites):
+            return None
         # A script or template can apply manifests itself. Dropping NUL bytes finds them in UTF-16 too.
         if mentions_compiled_version(data) and b"apiVersion" in data.replace(b"\0", b""):
             unbuilt = self._gap(path, "this file has kagent objects that nothing builds", _USE_MANIFESTS)

@@ -762,6 +762,41 @@ def broken_application(prompt: str) -> Json:
     return git_source() | kustomization("sync.yaml") | inner | draft
 
 
+def templated_host(host: str) -> Json:
+    """Give the server its address and its token in one Secret."""
+    template = {"data": {"API_URL": f"https://{host}", "TOKEN": "{{ .key }}"}}
+    return unknown(envFrom=[{"secretRef": {"name": "openai"}}]) | synced_secret(target={"template": template})
+
+
+def chart_and_path() -> Json:
+    """Return an Application that takes the agent from a chart, and its server from a directory."""
+    chart = {
+        "chart/Chart.yaml": {"apiVersion": "v2", "name": "team", "version": "1.0.0"},
+        "chart/templates/agent.yaml": BASE["agent.yaml"],
+    }
+    rest = in_dev({path: text for path, text in BASE.items() if path != "agent.yaml"})
+    return (
+        NO_BASE
+        | chart
+        | rest
+        | argo(source=None, sources=[FLEET | {"path": path} for path in ("chart", "envs/dev")])
+    )
+
+
+def models_beside(*resources: str) -> Json:
+    """Return a build with the agent's model, and with another application that lists `resources`."""
+    return files(shared__model=model(), shared__web__a=manifest("ConfigMap", "web/a")) | {
+        "model.yaml": "",
+        "shared/kustomization.yaml": {"resources": ["model.yaml", "web"]},
+        "shared/web/kustomization.yaml": {"resources": list(resources)},
+    }
+
+
+SECRET_VARIABLES = files(settings=manifest("Secret", "flux-system/settings", stringData={"DB": "a"}))
+UNIT_TEST = {
+    "suite": "agent",
+    "tests": [{"asserts": [{"containsDocument": {"apiVersion": V0, "kind": "Agent"}}]}],
+}
 UNREAD_CHART = {"chart.yaml": parameters()["argo/app.yaml"]}
 IDLE_REMOTE = files(idle=remote("home", "https://home.example.com/mcp"))
 APPLY = tools("k8s_apply_manifest")
@@ -1033,6 +1068,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "host in an ExternalSecret's template": (
+            templated_host("a.example.com"),
+            templated_host("b.example.com"),
+        ),
         "login sent to a neighbor": (
             pod(env=secret_env("db")) | files(other=workload("ops/other", "default")),
             pod(env=secret_env("db"), args=["--url=other.ops:8000"]),
@@ -1257,6 +1296,14 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
+        "operator on a secret Flux variable": (
+            SECRET_VARIABLES | variable_host("DB"),
+            variable_host("DB/a/b"),
+        ),
+        "idle ToolServer": (
+            controller(),
+            custom("ToolServer", "ops/web", "kagent.dev/v1alpha1", config={"sse": {"url": "http://web/sse"}}),
+        ),
         "image of an idle server": (controller() | UNUSED_SERVERS, rewritten(UNUSED_SERVERS, orders="other")),
         "command of the catalog in an unknown agent": (
             files(agent=byo()),
@@ -1496,6 +1543,16 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "wider network": (balancer_for("10.1.0.0/16"), balancer_for("10.0.0.0/8")),
+        "network of another IP version": (balancer_for("10.0.0.0/8"), balancer_for("::/0")),
+        "wider network in Traefik": (
+            traefik_ingress("office") | traefik_allows("10.1.0.0/16"),
+            traefik_allows("10.0.0.0/8"),
+        ),
+        "Traefik trusts a header for the address": (
+            traefik_ingress("office") | traefik_allows("10.0.0.0/8"),
+            rewritten(traefik_allows("10.0.0.0/8"), sourceRange="ipStrategy: {depth: 1}\n    sourceRange"),
+        ),
         "login proxy behind a second load balancer": (
             login_proxy("--email-domain=a.example")
             | custom(
@@ -1827,6 +1884,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "unread": {
+        "missing file in the build of a model": (models_beside("a.yaml"), models_beside("b.yaml")),
         "unread chart turned on": inclusion({}, UNREAD_CHART),
         "unread chart that is left out": (kustomization(), UNREAD_CHART),
         "broken application turned on": (broken_application("a"), kustomization("sync.yaml", "team")),
@@ -1886,6 +1944,8 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "wider network",
+    "wider network in Traefik",
     "empty list of addresses",
     "one more allowed caller",
     "one more allow rule",
@@ -1917,6 +1977,12 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "unit test of a chart": ({}, {"tests/agent_test.yaml": UNIT_TEST}),
+    "another missing file in a broken build": (models_beside("b.yaml"), models_beside("c.yaml")),
+    "path in an ExternalSecret's template": (
+        templated_host("a.example.com"),
+        templated_host("a.example.com/v2"),
+    ),
     "edit of a broken application that is turned off": (broken_application("a"), broken_application("b")),
     "unread chart turned off": (UNREAD_CHART | kustomization("chart.yaml"), kustomization()),
     "server's own address": (

@@ -8,7 +8,7 @@ import yaml
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
-from tests.access.objects import ADMIN, Json, agent, grant, manifest, rule, server, show, uses
+from tests.access.objects import ADMIN, Json, agent, grant, manifest, model, rule, server, show, uses
 from tests.access.scenarios import (
     BASE,
     GAINS,
@@ -16,7 +16,11 @@ from tests.access.scenarios import (
     ONE_WAY,
     ROUTINE,
     WITH_CREDENTIALS,
+    chart_and_path,
+    custom,
     files,
+    in_dev,
+    ingress,
     kmcp,
     kustomization,
     pod,
@@ -153,10 +157,62 @@ def test_finding_names_a_path_below_the_root(repo: Repository, path: str) -> Non
     assert (f" at {path}" in finding["message"]) == (path != "/")
 
 
-@pytest.mark.parametrize("is_remote", [True, False])
-def test_server_does_not_lead_to_itself(repo: Repository, is_remote: bool) -> None:
-    findings = review(repo, {}, unknown() if is_remote else kmcp())["findings"]
-    assert ("leads to server" in str(findings)) == is_remote
+@pytest.mark.parametrize("edit", [unknown(), kmcp()], ids=["remote", "kmcp"])
+def test_new_server_is_one_workload_finding(repo: Repository, edit: Json) -> None:
+    (message,) = (
+        found["message"] for found in review(repo, {}, edit)["findings"] if found["rule"] == "workload"
+    )
+    assert "example.com/orders" in message
+
+
+@pytest.mark.parametrize(("annotation", "is_named"), [("auth_url", True), ("scheme", False)])
+def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named: bool) -> None:
+    (finding,) = review(repo, {}, ingress(**{annotation: "a"}))["findings"]
+    assert ("guarded by" in finding["message"], "no login" in finding["message"]) == (is_named, not is_named)
+
+
+def test_provider_without_an_address_gets_no_invented_host(repo: Repository) -> None:
+    findings = review(repo, {}, files(model=model(provider="Bedrock", bedrock={"region": "a"})))["findings"]
+    assert "go to the provider Bedrock" in findings[0]["message"]
+
+
+def test_review_says_why_another_agents_model_is_no_risk(repo: Repository) -> None:
+    other = model(openAI={"baseUrl": "https://llm.example.com"}) | {
+        "metadata": {"namespace": "ops", "name": "other"}
+    }
+    base = files(more=[other, agent(name="scribe", modelConfig="other")])
+    assert not review(repo, base, files(agent=agent(modelConfig="other")))["risky"]
+    assert "llm.example.com, where those of another agent" in run("diff", cwd=repo.path).out
+
+
+@pytest.mark.oracle
+def test_sources_of_one_application_are_one_environment(repo: Repository) -> None:
+    find_program("helm")
+    (finding,) = review(repo, chart_and_path(), in_dev(files(roles=ADMIN)))["findings"]
+    assert (finding["rule"], finding["agents"], finding["environment"]) == ("ability", ["ops/medic"], "")
+
+
+@pytest.mark.oracle
+def test_defaults_of_a_chart_do_not_outlive_its_generated_values(repo: Repository) -> None:
+    find_program("helm")
+    find_program("kustomize")
+    chart = {"spec": {"chart": "./chart", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}}}
+    reference = {"kind": "ConfigMap", "name": "settings"}
+    base = custom("HelmRelease", "ops/team", "helm.toolkit.fluxcd.io/v2", chart=chart, valuesFrom=[reference])
+    base |= files(roles=ADMIN) | {
+        "agent.yaml": None,
+        "chart/Chart.yaml": {"apiVersion": "v2", "name": "team", "version": "1.0.0"},
+        "chart/values.yaml": {"enabled": True},
+        "chart/templates/agent.yaml": "{{- if .Values.enabled }}\n" + BASE["agent.yaml"] + "{{- end }}\n",
+        "settings/values.yaml": {"enabled": False},
+        "settings/kustomization.yaml": {
+            "namespace": "ops",
+            "generatorOptions": {"disableNameSuffixHash": True},
+            "configMapGenerator": [{"name": "settings", "files": ["values.yaml"]}],
+        },
+    }
+    findings = review(repo, base, {"settings/values.yaml": {"enabled": True}})["findings"]
+    assert "ability" in [finding["rule"] for finding in findings]
 
 
 def test_repaired_build_is_named_first(repo: Repository) -> None:

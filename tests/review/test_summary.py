@@ -2,9 +2,7 @@
 
 import pytest
 
-from kagent_render.review.changes import ChangeKind, Patch
-from kagent_render.review.summary import summarize_diff, summarize_files
-from kagent_render.review.textdiff import config_diff
+from kagent_render.review.summary import diff_settings
 
 ENV = "env:\n- name: A\n  value: one\n- name: B\n  value: two\n"
 
@@ -20,13 +18,15 @@ ENV = "env:\n- name: A\n  value: one\n- name: B\n  value: two\n"
     ],
 )
 def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
-    assert summarize_diff(config_diff(old, new)) == (text, True)
+    patch = diff_settings(old, new)
+    assert (patch.summary, patch.is_summarized) == (text, True)
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
     [
         ("", "a: 1\nb: 1\nc: 1\nd: 1\ne: 1"),
+        ("args:\n- one\n- two", "args:\n- two\n- one"),
         ("a: 1", "a: " + "long " * 30),
         ("password: tulip", "password: tulips"),
         ("a: 1\ndeny:\n  who: x", "a: 2\nallow:\n  who: x"),
@@ -34,27 +34,38 @@ def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
     ],
 )
 def test_diff_is_kept_if_it_says_more(old: str, new: str) -> None:
-    summary = summarize_diff(config_diff(old, new))
-    assert not summary.is_complete
-    assert "tulip" not in summary.text
+    patch = diff_settings(old, new)
+    assert not patch.is_summarized
+    assert "tulip" not in patch.summary
 
 
 RELEASE = 'resource "helm_release" "main" {\n  chart = "kagent"\n}'
 AGENT = "apiVersion: v1\nkind: Agent\nmetadata:\n  namespace: shop\n  name: clerk"
 
 
+IMAGES = (
+    "ui:\n  a: 1\n  b: 1\n  c: 1\n  image:\n    tag: 5\napi:\n  a: 1\n  b: 1\n  c: 1\n  image:\n    tag: 6"
+)
+
+
 @pytest.mark.parametrize(
-    ("path", "old", "new", "text"),
+    ("old", "new", "text"),
     [
-        ("a.tf", None, RELEASE, "installs kagent; adds helm_release main"),
-        ("a.tf", None, RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
-        ("a.tf", RELEASE, RELEASE.replace(" =", "   ="), "changes only whitespace"),
-        ("a.tf", 'password = "tulip"', 'password  = "tulips"', "changes password"),
-        ("a.yaml", "a:\n  b: 1", "a:\nb: 1", "adds b 1; removes a.b 1"),
-        ("a.yaml", None, AGENT, "adds Agent clerk"),
-        ("a.yaml", AGENT, None, "deletes Agent clerk"),
+        ("", RELEASE, "installs kagent; adds helm_release main"),
+        ("", RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
+        (RELEASE, RELEASE.replace(" =", "   ="), "changes only comments, formatting or order"),
+        ('password = "tulip"', 'password  = "tulips"', "changes password"),
+        ("", AGENT, "adds Agent clerk"),
+        (AGENT, "", "deletes Agent clerk"),
+        (IMAGES, IMAGES.replace("5", "7").replace("6", "8"), "ui.image.tag 5 → 7; api.image.tag 6 → 8"),
+        (IMAGES, IMAGES.replace("a: 1", "a: 2"), "ui.a, api.a 1 → 2"),
+        ("baseURL: a.example", "baseUrl: a.example", "moves baseURL to baseUrl"),
+        (ENV, ENV + "- name: C\n  value: three", "adds env.C three"),
+        ("prompt: |\n  Rule: be kind", "prompt: |\n  Rule: be brief", "changes prompt"),
+        ("prompt: |\n  # Be kind", "prompt: |\n  # Be brief", "changes prompt"),
+        ('a: "b # c"', 'a: "b # d"', 'a "b # c" → "b # d"'),
+        ("a: 1", "a: 1\nselector:", "see its diff"),
     ],
 )
-def test_unread_file_is_summarized(path: str, old: str | None, new: str | None, text: str) -> None:
-    patch = Patch(path, ChangeKind.between(old, new), config_diff(old or "", new or ""))
-    assert summarize_files([patch]) == text
+def test_file_is_summarized(old: str, new: str, text: str) -> None:
+    assert diff_settings(old, new).summary == text
