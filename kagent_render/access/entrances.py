@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -260,10 +261,10 @@ def _list_settings(document: Document, environment: Environment) -> Iterator[Set
 
 
 def read_guards(
-    environment: Environment, hops: Sequence[Document], policies: Sequence[Document] = ()
+    environment: Environment, hops: Sequence[Document], guesses: Sequence[Document] = ()
 ) -> frozenset[Guard]:
-    """Return what restricts the requests that pass through some objects, and any further `policies`."""
-    guards, policies = set(), list(policies)
+    """Return what restricts the requests that pass through some objects, and the policies that may."""
+    guards, policies = set(), list(guesses)
     for hop in hops:
         policies += environment.graph.list_guards(hop)
         for name, value, step in _list_settings(hop, environment):
@@ -286,9 +287,14 @@ def read_guards(
     for policy in policies:
         if get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true":
             continue  # Istio only logs what it would have decided.
-        guards.update(_list_features(policy, ("spec",)))
+        # A mesh policy without a namespace may well be another application's.
+        is_certain = policy not in guesses and bool(
+            policy.ref.namespace or policy.ref.group != "security.istio.io"
+        )
+        for guard in _list_features(policy, ("spec",)):
+            guards.add(replace(guard, checks_callers=guard.checks_callers and is_certain))
         if policy.ref.kind == "AuthorizationPolicy":  # Even one without rules denies all that is not allowed.
-            guards.add(Guard("denies by default", step_at(policy, "kind")))
+            guards.add(Guard("denies by default", step_at(policy, "kind"), checks_callers=False))
     return frozenset(_merge_allow_lists(guards))
 
 
@@ -328,4 +334,5 @@ def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
     if len(allow_lists) == 1:
         yield from allow_lists
     elif allow_lists:
-        yield Guard(frozenset(allow_lists), min((guard.step for guard in allow_lists), key=str))
+        shown = min(allow_lists, key=lambda guard: (not guard.checks_callers, str(guard.step)))
+        yield Guard(frozenset(allow_lists), shown.step, checks_callers=shown.checks_callers)

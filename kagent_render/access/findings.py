@@ -197,7 +197,7 @@ def _group_by_cause(
         steps = [step for step in gain.grant.path if step.document or step.place]
         steps += sorted((guard.step for guard in gain.grant.guards if guard.step.document), key=str)
         edited = [step for step in steps if _is_edited(step, base)]
-        cause = (edited or steps or [Step("")])[0]
+        cause = (edited or steps or [Step("", gain.profile.document, ("spec",))])[0]
         # All objects of a downloaded chart start at its release. If nothing on the path was edited, the cause
         # is shared, as a flag of the server is.
         shared = rule if rule == "credential" else gain.grant.subject
@@ -277,23 +277,9 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         # Without a subject, a sentence is about the agent, if there is one.
         texts[grant.subject or ("" if has_agents else cause.text)][text] = None
     subjects: defaultdict[str, list[str]] = defaultdict(list)
-    said = {gain.grant.text for gain in gains}
     for subject, parts in texts.items():
-        # A reviewer judges a new host differently if it replaces another.
-        before = {old.text for old in dropped if subject and old.subject == subject} - {""}
-        suffix = ""
-        if before - said:
-            # Two long lists side by side are harder to read than the diff.
-            suffix = f" (before: {_join_predicates(sorted(before - said))})" if len(parts) <= 2 else ""
-        elif (
-            before
-            and has_agents
-            and all(NOT_IN_USE in old.assumptions for old in dropped if old.subject == subject)
-        ):
-            suffix = " (no agent used it before)"
-        elif before >= parts.keys() and cause.document:
-            suffix = f" ({cause.text} changed)"
-        subjects[_join_predicates(parts) + suffix].append(subject)
+        history = _describe_history(subject, set(parts), cause, gains, dropped)
+        subjects[_join_predicates(parts) + (f" ({history})" if history else "")].append(subject)
     sentences = []
     for predicate, alike in subjects.items():
         sentences.append(f"{'each of ' if alike[1:] else ''}{format_names(alike)} {predicate}".strip())
@@ -303,6 +289,24 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
         sentences[-1] += " (assumed)"
     sentences += dict.fromkeys(gain.grant.note for gain in gains if gain.grant.note and not gain.lost)
     return "; ".join(sentences).replace("...}", "}")
+
+
+def _describe_history(
+    subject: str, predicates: set[str], cause: Step, gains: Sequence[_Gain], dropped: Sequence[Grant]
+) -> str:
+    """Say what some gains of a subject replace. A reviewer judges a new host differently if another goes."""
+    earlier = [old for old in dropped if subject and old.subject == subject and old.text]
+    if not earlier:
+        others = {old.subject for old in dropped if old.subject and old.text in predicates}
+        others -= {gain.grant.subject for gain in gains}
+        return f"in place of {format_names(sorted(others))}" if others else ""
+    before = {old.text for old in earlier}
+    if gone := before - {gain.grant.text for gain in gains}:
+        # Two long lists side by side are harder to read than the diff.
+        return f"before: {_join_predicates(sorted(gone))}" if len(predicates) <= 2 else ""
+    if any(gain.profile.document for gain in gains) and all(NOT_IN_USE in old.assumptions for old in earlier):
+        return "no agent used it before"
+    return f"{cause.text} changed" if before >= predicates and cause.document else ""
 
 
 def _join_predicates(predicates: Iterable[str]) -> str:

@@ -19,7 +19,7 @@ from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
 from kagent_render.access.known_fields import name_unknown_fields, read_unknown_fields
-from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
+from kagent_render.access.pods import SECRET_VALUE, Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
 from kagent_render.access.rbac import ANY, EVERYTHING
@@ -325,6 +325,8 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
                 if not re.search("version|Strategy|Policy", str(at[-1]))
             )
             name = get_field(entry, "remoteRef", "key") or get_field(entry, "extract", "key")
+            if name and (part := get_field(entry, "remoteRef", "property")):
+                name = f"{name} ({part})"
             name = name or ("the items that a search finds" if get_field(entry, "find") else "an item")
             text = f"comes from {name} in {store.get('name') or producer.ref.kind}"
             path = tuple(step_at(document, "spec") for document in (producer, *stores))
@@ -337,6 +339,9 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
     name = str(spec.get("provider") or "OpenAI")
     provider = PROVIDERS.get(name)
     settings = as_mapping(spec.get(provider.block) if provider else spec)
+    # kagent ignores a misspelled `baseURL`, which therefore must not excuse the real field.
+    unknown = as_mapping(get_field(read_unknown_fields(model), "spec", provider.block) if provider else None)
+    settings = {key: value for key, value in settings.items() if not isinstance(unknown.get(key), str)}
     urls = [text for at, text in walk_fields(settings) if re.search("(?i)(url|host|endpoint)$", str(at[-1]))]
     if source := as_mapping(settings.get("endpointFrom")):
         copies = environment.find("ConfigMap", namespace, str(source.get("name")))
@@ -420,10 +425,11 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
+            text = f"is called at a new URL on {_name_host(connection)}"
             yield Grant(
                 ("url", url),
                 subject,
-                f"is called at a new URL on {_name_host(connection)}",
+                text if server.origin.document else "is not defined in Git",
                 path,
                 is_detail=bool(server.pods),
             )
@@ -496,7 +502,10 @@ def _own(holder: str, value: Hashable, text: str, *path: Step) -> Grant:
 @_shared
 def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
     """Yield what a Pod runs and may do. With `is_opaque`, the settings of its unknown programs count too."""
-    settings = list(pod.list_configuration()) if is_opaque and not pod.programs else []
+    settings: list[Setting] = []
+    if is_opaque and not pod.programs:
+        settings += pod.list_configuration()
+        settings += (found for found in pod.list_secret_templates() if SECRET_VALUE not in found.value)
     for container in pod.containers:
         image = image_repository(
             str(container.spec.get("image") or container.spec.get("imageRegistry") or "")
@@ -686,10 +695,14 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
 def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:
     """Say what keeps strangers out of a new way in."""
     names = sorted({guard.step.text for guard in guards if guard.checks_callers})
-    note = f"guarded by {format_names(names)}" if names else "no login or allow list was found on the way"
+    note = (
+        f"behind {format_names(names)} (not evaluated)"
+        if names
+        else "no login or allow list was found on the way"
+    )
     is_kagent = service.endswith(("kagent", "kagent-ui", "kagent-controller"))
     mode = read_installation(environment).login_mode if is_kagent else ""
-    return f"{note} (kagent's own login: {mode})" if mode else note
+    return f"{note}; kagent's own login: {mode}" if mode else note
 
 
 @_shared

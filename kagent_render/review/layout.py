@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Final
 
 from kagent_render.access.findings import Finding
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.changes import NEW_VALUES_NOTE, ChangeKind, Patch
 from kagent_render.review.model import (
@@ -238,8 +239,10 @@ def _describe_unreviewed(review: Review) -> Iterator[Line]:
     risky = {finding.file for finding in review.findings}
     risky.update([file.path for file in review.unreviewed if file.origin in risky])
     for file in sorted(review.unreviewed, key=lambda file: (file.path not in risky, not file.patch.lines)):
+        # That a file deploys nothing says more than its content does.
+        summary = "" if file.reason is Reason.SOURCE_SKIPPED else file.patch.summary
         by_cause[f"{file.message} [{file.reason.value}]", file.remedy].append(
-            replace(file.patch, path=file.path)
+            replace(file.patch, path=file.path, summary=summary)
         )
     for (cause, remedy), patches in by_cause.items():
         names, first = format_list((patch.path for patch in patches), _MAX_NAMES), patches[0]

@@ -477,8 +477,6 @@ def format_verdict(review: Review) -> str:
         rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""
         parts.insert(0, f"{plural(len(causes), 'risk')}{affected} ({rules})")
-    elif review.causes and not parts and not review.head_errors:
-        parts += ["No risk found", "no known agent changes"]
     elif not review.subjects and not review.unreviewed and not review.unused:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
     elif (review.widens or counts["unused"]) and not review.head_errors and not review.is_alarming:

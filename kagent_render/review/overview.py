@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterator
@@ -14,20 +15,27 @@ from kagent_render.access.rules import CONVERSATIONS
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, walk_strings
 from kagent_render.review import topics
 from kagent_render.review.changes import ChangeKind
 from kagent_render.review.model import Review
 from kagent_render.review.sides import Side
-from kagent_render.review.summary import format_objects, yaml_diff
+from kagent_render.review.summary import MINOR_SUMMARIES, format_objects, yaml_diff
 from kagent_render.review.unreviewed import diff_file
 from kagent_render.review.wording import tool_name
 from kagent_render.sources.inventory import has_changed
-from kagent_render.sources.kinds import HelmSource
+from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.parsing import mentions_kagent
 from kagent_render.sources.references import is_agent
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.routes import find_addresses, pod_template
 
 _MODELS_AND_SERVERS: Final = ("ModelConfig", "MCPServer", "RemoteMCPServer", "ToolServer")
+_ACCESS_KIND: Final = re.compile(
+    r".*(Binding|Secret|Route|Backend|Grant)|Ingress|Pod|Deployment|HelmRelease|Application"
+)
+"""Matches the kinds that a reviewer wants to hear of even before an agent uses them."""
 _KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
+_MAX_UNREAD: Final = 2
 _MAX_ERROR_CHARS: Final = 160
 
 _Objects = dict[tuple[str, str], list[Document]]
@@ -43,11 +51,12 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     # Findings and upgrades push the edit itself out of sight. Any other review starts with it anyway.
     if review.findings or causes:
         causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
-    # If all findings are in untouched files, a kustomization may have started to include those.
+    causes += [*_describe_switches(base, head, review), *_describe_releases(base, head, review)]
+    # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
     if files and not edited and not causes:
-        causes += _describe_kustomizations(base, head)
-    causes += _describe_releases(base, head, is_explained=bool(causes) or not review.findings)
-    causes += _explain_verdict(base, head, review, comparison)
+        causes += [*_describe_kustomizations(base, head), *_describe_dependencies(review)][:2]
+    causes += [*_describe_new_guards(base, head), *_explain_verdict(base, head, review, comparison)]
+    causes += _describe_bystanders(old, new, base, head, edited)
     unused = _describe_unused(old, new, base, head)
     return replace(review, causes=tuple(dict.fromkeys(causes)), unused=tuple(unused))
 
@@ -81,6 +90,7 @@ def _list_built_only_in(side: Side, other: Side) -> list[str]:
 
 def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
     before, after = _list_failures(base), _list_failures(head)
+    inputs = {gap.source.label: gap.inputs for gap in head.view.gaps if gap.source}
     if broken := _list_built_only_in(base, head):
         # A chart that we could not download may well build in the cluster.
         may_build = any(
@@ -89,7 +99,9 @@ def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
         yield f"{'prevents the review' if may_build else 'breaks the build'} of {format_list(broken, 2)}"
     elif added := [label for label in after if label not in before]:
         yield f"{added[0]} does not build ({textwrap.shorten(after[added[0]], _MAX_ERROR_CHARS)})"
-    elif edited := [label for label in after if after[label] in (file.message for file in review.unreviewed)]:
+    elif edited := [
+        label for label in after if any(file.path in inputs[label] for file in review.unreviewed)
+    ]:
         yield f"the build of {format_list(edited, 2)} fails both before and after this edit"
     if repaired := _list_built_only_in(head, base):
         effect = ", so what it deploys counts as new" if review.findings else ""
@@ -103,6 +115,11 @@ def _list_installations(side: Side) -> list[str]:
         if (name := chart.name.rpartition("/")[2]) in _KAGENT_CHARTS:
             names.append(f"{name} {chart.version}".strip())
     return names or ["kagent" for document in side.installation if pod_template(document)]
+
+
+def _list_installers(side: Side) -> list[Source]:
+    sources = [source for source in side.inventory.sources if source.label in side.charts]
+    return sources + [side.inventory.owners[document][0] for document in side.installation]
 
 
 def _list_clusters(side: Side) -> set[str]:
@@ -119,7 +136,11 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
     if after and not before:
         yield f"installs {after[0]}"
     # A build that fails leaves the cluster as it is.
-    elif before and not after and not any(map(head.has_failed, base.inventory.sources)):
+    elif (
+        before
+        and not after
+        and not any(head.has_failed(outer) for source in _list_installers(base) for outer in source.chain)
+    ):
         yield "uninstalls kagent"
     elif len(new := _list_clusters(head)) > len(old := _list_clusters(base)) and not review.unreviewed:
         yield f"installs kagent in {format_names(sorted(new - old)) or 'the cluster'}"
@@ -128,8 +149,12 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
         change.widens and change.topic in (topics.TOOL, topics.ABILITY) for change in review.changes
     )
     is_harmless = not (has_gains or review.findings or review.unreviewed or review.head_errors)
+    moved = {
+        old.name.rpartition("/")[2]: old for label, old in base.charts.items() if label not in head.charts
+    }
     for label, chart in head.charts.items():
-        versions = [found.version or "latest" for found in (base.charts.get(label, chart), chart)]
+        earlier = base.charts.get(label) or moved.get(chart.name.rpartition("/")[2], chart)
+        versions = [found.version or "latest" for found in (earlier, chart)]
         if versions[0] != versions[1]:
             yield f"chart {chart.name} {' → '.join(versions)}" + (
                 ", with no new tool or ability" if is_harmless else ""
@@ -189,7 +214,96 @@ def _describe_tools(review: Review) -> Iterator[str]:
                 yield f"{verb} tools ({format_tools(sorted(names))})"
 
 
-def _describe_releases(base: Side, head: Side, *, is_explained: bool) -> Iterator[str]:
+def _list_left_out(side: Side) -> dict[str, bool]:
+    """Say whether each source of agents, by the file that defines it, is left out in all environments."""
+    states: dict[str, bool] = {}
+    for access in side.access:
+        for source in access.environment.stacks:
+            if source.matters and (source.gaps or any(map(is_agent, source.objects))):
+                paths = [found.path for found in source.objects if is_agent(found)]
+                for path in [source.path] if source.is_remote or not paths else paths:
+                    states[path] = states.get(path, True) and source in access.environment.left_out
+    return states
+
+
+def _describe_switches(base: Side, head: Side, review: Review) -> Iterator[str]:
+    """Name the files that a kustomization starts or stops including, or that are edited while left out."""
+    before, after = _list_left_out(base), _list_left_out(head)
+    unreviewed = {file.origin for file in review.unreviewed}
+    paths: defaultdict[str, list[str]] = defaultdict(list)
+    for path, is_left_out in (before | after).items():
+        if before.get(path, is_left_out) != is_left_out:
+            paths["stops deploying {}" if is_left_out else "starts deploying {}"].append(path)
+        elif is_left_out and (path in unreviewed or has_changed(base.inventory, head.inventory, path)):
+            paths[
+                "no kustomization deploys {}" if path in after else "removes {}, which was not deployed"
+            ].append(path)
+    for sentence, found in paths.items():
+        yield sentence.format(format_list(found, 1))
+
+
+def _describe_dependencies(review: Review) -> list[str]:
+    edits = []
+    for change in review.changes:
+        if change.topic == topics.DEPENDENCY and change.kind is ChangeKind.CHANGED and change.patches:
+            edits.append(f"edits {change.name} ({change.patches[0].summary})")
+    return edits
+
+
+def _describe_new_guards(base: Side, head: Side) -> Iterator[str]:
+    """Name the logins and allow lists on the ways in that had none."""
+    before, after = _map_guards(base), _map_guards(head)
+    for (subject, way), guards in after.items():
+        if guards and before.get((subject, way)) == set():
+            yield f"puts {subject} behind {format_names(sorted(guards))}"
+
+
+def _map_guards(side: Side) -> dict[tuple[str, object], set[str]]:
+    guards: defaultdict[tuple[str, object], set[str]] = defaultdict(set)
+    for access in side.access:
+        for by_rule in access.grants.values():
+            for grant in by_rule["exposure"]:
+                if not grant.is_only_guards:
+                    guards[grant.subject, grant.value].update(
+                        guard.step.text for guard in grant.guards if guard.checks_callers
+                    )
+    return guards
+
+
+def _describe_bystanders(
+    old: _Objects, new: _Objects, base: Side, head: Side, said: set[str]
+) -> Iterator[str]:
+    """Name the new bindings, Secrets and workloads beside kagent that are on no agent's path."""
+    added = []
+    for (kind, name), (document, *_) in new.items():
+        if (kind, name) in old or not _ACCESS_KIND.fullmatch(kind) or document.path in said:
+            continue
+        is_written = not head.inventory.owners[document][0].is_remote and has_changed(
+            base.inventory, head.inventory, document.path
+        )
+        if (
+            is_written
+            and mentions_kagent(ascii([document.path, document.value]).encode())
+            and not head.view.is_excluded(document.path)
+        ):
+            added.append(document)
+    if not added:
+        return
+    agents = filter(is_agent, head.inventory.objects)
+    deployers = [source.definition for source in head.inventory.sources if source.matters]
+    reached = {*head.inventory.graph.follow([*agents, *head.installation]), *deployers}
+    names = []
+    for document in added:
+        role = get_field(document.value, "roleRef", "name")
+        if document not in reached:
+            names.append(
+                (document.ref.kind, f"{document.ref.name} to {role}" if role else str(document.ref.name))
+            )
+    if names:
+        yield f"adds {format_objects(names)}, on no known agent's path"
+
+
+def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
     """Quote the edit of a downloaded chart's values, since all other lines describe only its output."""
     ignored: set[str] = set()
     for source in base.inventory.sources:
@@ -197,20 +311,33 @@ def _describe_releases(base: Side, head: Side, *, is_explained: bool) -> Iterato
     for source in head.inventory.sources:
         if not (isinstance(source, HelmSource) and source.label in head.charts and source.is_built):
             continue
-        for path in () if is_explained else sorted({source.path, *source.inputs}):
-            if summary := diff_file(base, head, path).summary:
-                yield f"edits {path} ({summary})"
+        is_upgrade = (
+            base.charts.get(source.label, head.charts[source.label]).version
+            != head.charts[source.label].version
+        )
+        for path in sorted({source.path, *source.inputs} - {file.path for file in review.unreviewed}):
+            patch = diff_file(base, head, path)
+            is_only_version = is_upgrade and path == source.path and ";" not in patch.summary
+            if (
+                patch.kind is ChangeKind.CHANGED
+                and patch.summary not in MINOR_SUMMARIES
+                and not is_only_version
+            ):
+                yield f"edits {path} ({patch.summary})"
         if switches := [name for name in source.list_ignored_switches() if name not in ignored]:
             yield f"this chart ignores {format_list(switches, 1)}, so those agents are on"
 
 
 def _explain_verdict(base: Side, head: Side, review: Review, comparison: Comparison) -> Iterator[str]:
     """Say what the findings, or their absence, would leave the reader to wonder about."""
-    if any(finding.agents for finding in review.findings):
-        # The files that were not reviewed come last, but may give the same agents a cloud role.
-        unread = {finding.file for finding in review.findings if finding.rule == "unread"}
-        for file in [file for file in review.unreviewed if file.path in unread and file.patch.summary][:1]:
-            yield f"edits the unread {file.path} ({file.patch.summary})"
+    # The files that were not reviewed come last, but Terraform may give a new server its cloud role.
+    if sum(finding.rule not in ("unread", "source") for finding in review.findings) > 1:
+        risky = {finding.file for finding in review.findings}
+        for file in review.unreviewed[:_MAX_UNREAD]:
+            if (
+                file.path in risky or file.path.endswith(".tf")
+            ) and file.patch.summary not in MINOR_SUMMARIES:
+                yield f"edits the unread {file.path} ({file.patch.summary})"
     if review.findings:
         return
     if places := dict.fromkeys(grant.text for grant in comparison.reused if grant.subject == CONVERSATIONS):
@@ -265,12 +392,24 @@ def _describe_unused(
         before, after = ([copy.value.get("spec") for copy in side.get(key, ())] for side in (old, new))
         if edited := [spec for spec in after if spec not in before]:
             earlier = next((spec for spec in before if spec not in after), None)
+            # A gateway hides where a model really is.
+            hosts = _list_upstream_hosts(document, head)
+            suffix = f", which leads to {format_names(hosts)}" if hosts else ""
             if earlier:
-                yield ChangeKind.CHANGED, f"{' '.join(key)}: {yaml_diff(earlier, edited[0]).summary}"
+                yield ChangeKind.CHANGED, f"{' '.join(key)}: {yaml_diff(earlier, edited[0]).summary}{suffix}"
             else:
                 yield (
                     ChangeKind.ADDED,
-                    f"{key[0]} {yaml_diff(None, {key[1]: edited[0]}).summary.removeprefix('adds ')}",
+                    f"{key[0]} {yaml_diff(None, {key[1]: edited[0]}).summary.removeprefix('adds ')}{suffix}",
                 )
         elif not after and not any(map(head.has_failed, base.inventory.owners[document])):
             yield ChangeKind.REMOVED, " ".join(key)
+
+
+def _list_upstream_hosts(document: Document, side: Side) -> list[str]:
+    hosts = []
+    for text in walk_strings(document.value.get("spec")):
+        for address in find_addresses(text):
+            route = side.inventory.graph.routes.trace(address, document.ref.namespace or "")
+            hosts += route.external_hosts if route.objects else []
+    return hosts

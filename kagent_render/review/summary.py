@@ -20,8 +20,19 @@ from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.textdiff import Redactor, config_diff, redact_settings
 from kagent_render.sources.units import strip_comments
 
+_REFORMATTED: Final = "changes only comments, formatting or order"
+_UNKNOWN: Final = "see its diff"
+_HIDDEN: Final = "lines that may be secret"
+MINOR_SUMMARIES: Final = (
+    "",
+    _REFORMATTED,
+    _UNKNOWN,
+    *(f"{verb} {_HIDDEN}" for verb in ("adds", "changes", "removes")),
+)
+"""The summaries that are not worth repeating beside others."""
+
 _MAX_ITEMS: Final = 4
-_MAX_FILES: Final = 3
+_MAX_CHARS: Final = 240
 _MAX_VALUE_CHARS: Final = 100
 _SETTING: Final = re.compile(r"""([\w./"-]+)(?::(?: +|$)| += +)(.*)""")
 """Matches a key and its value in YAML, JSON or Terraform."""
@@ -41,6 +52,7 @@ _INSTALLS_KAGENT: Final = re.compile(
     r"""(?m)^[ -]*chart *[:=] *"?(\S*/)?kagent"?$"""
     r"""|^[^#\n]*\b(helm (upgrade|install) .*\bkagent\s|kagent install\b)"""
 )
+_LOAD_BALANCER: Final = re.compile(r'(?m)^ *type *[:=] *"?LoadBalancer')
 _FIRST_KINDS: Final = (
     "Agent",
     "Server",
@@ -56,7 +68,18 @@ _FIRST_KINDS: Final = (
 
 
 _PROSE: Final = re.compile(r"(?i)(systemMessage|prompt|description|instructions)$")
-_WRAPPERS: Final = ("spec", "template", "data", "values", "valuesObject", "helm", "metadata", "value")
+_WRAPPERS: Final = (
+    "spec",
+    "template",
+    "data",
+    "values",
+    "values.yaml",
+    "valuesObject",
+    "helm",
+    "containers",
+    "metadata",
+    "value",
+)
 """The keys that lengthen a setting's name without saying anything."""
 
 _Path = tuple[str, ...]
@@ -88,9 +111,16 @@ def format_objects(objects: Iterable[tuple[str, str]]) -> str:
 def summarize_files(patches: Sequence[Patch]) -> str:
     """Join the summaries of some unread files."""
     summaries = list(dict.fromkeys(patch.summary for patch in patches if patch.summary))
-    if summaries[_MAX_FILES:]:
-        summaries[_MAX_FILES:] = ["and more in other files"]
-    return "; ".join(summaries) or patches[0].note
+    summaries = [summary for summary in summaries if summary not in MINOR_SUMMARIES] or summaries
+    return _join_items(summaries) or patches[0].note
+
+
+def _join_items(items: Sequence[str]) -> str:
+    """Join as many items as fit in about two lines of a terminal, and count the others."""
+    shown = list(items[:_MAX_ITEMS])
+    while shown[1:] and sum(map(len, shown)) > _MAX_CHARS:
+        shown.pop()
+    return "; ".join(shown) + (f"; and {len(items) - len(shown)} more" if len(items) > len(shown) else "")
 
 
 class _Dumper(yaml.SafeDumper):
@@ -128,18 +158,16 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
     for verb, objects, others in (("adds", new_objects, old_objects), ("deletes", old_objects, new_objects)):
         if names := [name.partition(" ")[::2] for name in objects if name and name not in others]:
             items.append(f"{verb} {format_objects(names)}")
+    if items and _LOAD_BALANCER.search(after) and not _LOAD_BALANCER.search(before):
+        items.append("adds a LoadBalancer")
     if not after or (items and not before):
         return Patch("", kind, lines, summary="; ".join(items) or "deleted")
     kept = {"", *(old_objects.keys() & new_objects.keys())}
     old, new = ({path: side[path] for path in side if path[0] in kept} for side in (old, new))
     edits = _describe_edits(old, new)
     items += sorted(edits, key=lambda edit: not _NOTABLE.search(edit)) if edits[_MAX_ITEMS:] else edits
-    if items[_MAX_ITEMS:]:
-        items[_MAX_ITEMS:] = [f"and {len(items) - _MAX_ITEMS} more"]
     has_same_words = sorted(strip_comments(before).split()) == sorted(strip_comments(after).split())
-    summary = "; ".join(items) or (
-        "changes only comments, formatting or order" if has_same_words else "see its diff"
-    )
+    summary = _join_items(items) or (_REFORMATTED if has_same_words else _UNKNOWN)
     # The diff may go only if the summary has the end of each of its lines, which is the value.
     endings = [line[1:].split()[-1] for line in lines if line[0] in "+-" and line[1:].strip()]
     words = {word.strip("(),;") for word in summary.split()}
@@ -172,8 +200,11 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
         if parents and _PROSE.search(parents[-1][1]) and indent > parents[-1][0]:
             yield [key for _, key in parents], _Value("", line.strip())
             continue
+        if line.strip() and line.lstrip()[0] != redacted.lstrip()[:1]:  # Even its key is hidden.
+            yield [_HIDDEN], _Value("", line)
+            continue
         text = strip_comments(redacted).strip().removesuffix(",")
-        if text.startswith("//") or not text.strip("{}[](),- "):
+        if text.startswith(("//", "#")) or not text.strip("{}[](),- "):
             continue
         entry = text.removeprefix("- ")
         # An item of a list starts before its first key, so that it ends the previous item.
@@ -204,7 +235,7 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
             for first, second in ((old, new), (new, old))
         )
         if gone == come:  # The difference is hidden.
-            alike["changes", ""].append(names[path] or "a line that is not shown")
+            alike["changes", ""].append(names[path])
         elif gone and come:
             alike["", f"{gone} → {come}"].append(names[path])
         else:
@@ -229,7 +260,7 @@ def _list_own_blocks(settings: _Settings, others: _Settings) -> dict[_Path, _Set
     known = {path[:length] for path in others for length in range(len(path) + 1)}
     blocks: dict[_Path, _Settings] = {}
     for path, values in settings.items():
-        if path not in others:
+        if path not in others and path[1:] != ("apiVersion",):
             length = 2
             while length < len(path) and (path[:length] in known or path[length - 1] in _WRAPPERS):
                 length += 1
@@ -240,10 +271,10 @@ def _list_own_blocks(settings: _Settings, others: _Settings) -> dict[_Path, _Set
 def _name_settings(paths: Sequence[_Path]) -> dict[_Path, str]:
     """Name each setting by its last three keys, or in full if that is ambiguous."""
     short = {path: _join_keys(path[1:], 3) or "".join(path[1:][-1:]) for path in paths}
-    counts = Counter(short.values())
+    counts, has_several_objects = Counter(short.values()), len({path[0] for path in paths}) > 1
     for path, name in short.items():
         if counts[name] > 1:
-            short[path] = f"{path[0]} {'.'.join(path[1:])}".strip()
+            short[path] = f"{path[0] if has_several_objects else ''} {'.'.join(path[1:])}".strip()
     return short
 
 
@@ -257,6 +288,8 @@ def _format_block(block: _Settings) -> str:
     for keys, values in block.items():
         if text := _format_values(values):
             entries.append((_join_keys(keys, 2), text))
+    # The items of a list may have nothing but their names.
+    entries = entries or [("", keys[-1]) for keys in block if keys]
     if not any(name for name, _ in entries):
         return " ".join(text for _, text in entries)
     entries.sort(key=lambda entry: not _NOTABLE.search(entry[0]))

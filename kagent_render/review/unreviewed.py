@@ -59,7 +59,8 @@ def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
         old_grants |= gap.grants
         if gap.path not in new_paths:
             vanished.append(gap)
-    for gap in new:
+    # A file is listed with its first gap, which should be the one that fails the gate.
+    for gap in sorted(new, key=lambda gap: gap.grants <= old_grants):
         # A gap may move to another file, but staging's content says nothing about production's.
         in_same_file = [earlier for earlier in old if earlier.path == gap.path]
         if gap.grants - old_grants or all(

@@ -283,6 +283,14 @@ def _write_tools(group: Sequence[Change], subject: Subject) -> str:
         return f"MCP server {_server_name(group[0])}{address}"
     if not tools:
         return f"{group[0].topic.title}s of {_server_name(group[0])}{address}"
+    # The listed tools are not new, so only the loss of the others is a change.
+    servers = [_server_name(change) for change in subject.changes if change.topic == topics.SERVER]
+    if (
+        tools[0].name.endswith(ALL_TOOLS_SUFFIX)
+        and tools[0].kind is ChangeKind.REMOVED
+        and _server_name(tools[0]) not in servers
+    ):
+        return f"tools from {_server_name(tools[0])}: all tools, except those that it now lists"
     free = [
         tool_name(tool) + " (destructive)" * tool.is_critical for tool in tools if not tool.needs_approval
     ]

@@ -133,7 +133,13 @@ class UnreadFinder:
             and not _SCRIPT.search(path)
         ):
             message = "this is a scaffolding template, which deploys nothing"
-            return replace(gap, message=message, remedy="review what it generates", grants=frozenset())
+            return replace(
+                gap,
+                reason=Reason.SOURCE_SKIPPED,
+                message=message,
+                remedy="review what it generates",
+                grants=frozenset(),
+            )
         return gap
 
     def _check_file(self, path: str) -> Gap | None:

@@ -1068,6 +1068,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "misspelled address corrected": (
+            files(model=model(openAI={"baseURL": "https://llm.example.com"})),
+            files(model=model(openAI={"baseUrl": "https://llm.example.com"})),
+        ),
         "host in an ExternalSecret's template": (
             templated_host("a.example.com"),
             templated_host("b.example.com"),
@@ -1296,6 +1300,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
+        "setting in an ExternalSecret's template": (
+            templated_host("a.example.com"),
+            templated_host("a.example.com/admin"),
+        ),
         "operator on a secret Flux variable": (
             SECRET_VARIABLES | variable_host("DB"),
             variable_host("DB/a/b"),
@@ -1979,9 +1987,10 @@ ONE_WAY = {
 ROUTINE: dict[str, Scenario] = {
     "unit test of a chart": ({}, {"tests/agent_test.yaml": UNIT_TEST}),
     "another missing file in a broken build": (models_beside("b.yaml"), models_beside("c.yaml")),
-    "path in an ExternalSecret's template": (
+    "variable moved to an ExternalSecret's template": (
+        synced_secret()
+        | unknown(envFrom=[{"secretRef": {"name": "openai"}}], env=env(API_URL="https://a.example.com")),
         templated_host("a.example.com"),
-        templated_host("a.example.com/v2"),
     ),
     "edit of a broken application that is turned off": (broken_application("a"), broken_application("b")),
     "unread chart turned off": (UNREAD_CHART | kustomization("chart.yaml"), kustomization()),

@@ -8,7 +8,7 @@ import yaml
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.rules import RULES
 from scripts import risk_reference
-from tests.access.objects import ADMIN, Json, agent, grant, manifest, model, rule, server, show, uses
+from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, model, rule, server, show, uses
 from tests.access.scenarios import (
     BASE,
     GAINS,
@@ -26,6 +26,7 @@ from tests.access.scenarios import (
     pod,
     project,
     route,
+    secret_env,
     tools,
     unknown,
 )
@@ -168,7 +169,36 @@ def test_new_server_is_one_workload_finding(repo: Repository, edit: Json) -> Non
 @pytest.mark.parametrize(("annotation", "is_named"), [("auth_url", True), ("scheme", False)])
 def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named: bool) -> None:
     (finding,) = review(repo, {}, ingress(**{annotation: "a"}))["findings"]
-    assert ("guarded by" in finding["message"], "no login" in finding["message"]) == (is_named, not is_named)
+    assert ("behind" in finding["message"], "no login" in finding["message"]) == (is_named, not is_named)
+
+
+@pytest.mark.parametrize(
+    ("base", "edit", "words"),
+    [
+        (ingress(), ingress(auth_url="a"), "puts Service ops/tools behind annotation auth-url"),
+        (
+            kustomization(),
+            {"kustomization.yaml": {"resources": ["model.yaml"]}},
+            "stops deploying agent.yaml",
+        ),
+        (
+            {},
+            files(more=binding("spare", "cluster-admin", "kagent/spare")),
+            "spare to cluster-admin, on no known",
+        ),
+        (pod(env=secret_env("a")), pod(env=secret_env("b")), "in place of Secret ops/a"),
+    ],
+    ids=["login", "turned off", "idle binding", "replaced Secret"],
+)
+def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: Json, words: str) -> None:
+    review(repo, base, edit)
+    assert words in " ".join(run("diff", cwd=repo.path).out.splitlines()[:5])
+
+
+def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:
+    stray = custom("AuthorizationPolicy", "workers", "security.istio.io/v1", rules=[{}])
+    (finding,) = review(repo, stray, ingress())["findings"]
+    assert "no login" in finding["message"]
 
 
 def test_provider_without_an_address_gets_no_invented_host(repo: Repository) -> None:
