@@ -38,8 +38,9 @@ any edit inside a Secret, such as a placeholder for a vault, and another port be
 Each cluster is compared with its own earlier state. An environment is a Flux root, an Argo CD destination,
 or one of several overlays or files that define the same objects. Renaming it changes nothing. A source
 whose cluster is unclear belongs to every environment. A file that the kustomization beside it leaves out
-is only assumed to be deployed, in that kustomization's cluster. Under Flux, its settings that need a variable
-do not count, but its abilities do.
+is only assumed to be deployed, in that kustomization's cluster. So is an unlisted base beside deployed
+ones. Under Flux, their settings that need a variable do not count, but their abilities do. ApplicationSets
+are not expanded, so all manifests count as deployed, whether or not a generator selects them.
 
 The part of a left-out source that fails to build grants nothing, and is listed as not reviewed.
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import posixpath
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from itertools import permutations
+from pathlib import PurePosixPath
 from typing import Final
 
 from kagent_render.access.rbac import Rbac
@@ -21,7 +22,7 @@ from kagent_render.manifests.objects import get_field, is_primary
 from kagent_render.sources.checkout import is_within, parent_paths
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import Source, split_words
+from kagent_render.sources.kinds import KustomizeSource, Source, split_words
 from kagent_render.sources.references import (
     is_agent,
     is_installation,
@@ -95,9 +96,16 @@ class _Stack:
         """Whether nothing in the repository builds or deploys its files."""
         return all(source.is_plain for source in self.sources)
 
+    @property
+    def has_agents(self) -> bool:
+        """Whether it defines agents or installs kagent, and does not only add to a stack that does."""
+        return any(is_agent(document) or is_installation(document) for document in self.objects.values())
+
     def excludes(self, other: _Stack) -> bool:
         """Return whether two stacks are for different clusters."""
-        if self.destination and other.destination and self.destination != other.destination:
+        # A name and a URL may stand for one cluster. Only Argo CD's Secrets say so.
+        places = {self.destination, other.destination} - {""}
+        if len(places) == 2 and (_OWN_CLUSTER in places or len({"://" in place for place in places}) == 1):
             return True
         # A cluster has only one Kustomization or Application of a name, such as `flux-system`.
         if self.deployers & other.deployers:
@@ -106,7 +114,8 @@ class _Stack:
             return False
         # Overlays share most of their objects. Sharing a few, such as one model, is only an override.
         mine, theirs = {name[:3] for name in self.objects}, {name[:3] for name in other.objects}
-        size = max(len(mine), len(theirs)) if self.is_loose or other.is_loose else min(len(mine), len(theirs))
+        are_peers = not (self.is_loose or other.is_loose) and self.has_agents == other.has_agents
+        size = min(len(mine), len(theirs)) if are_peers else max(len(mine), len(theirs))
         return 2 * len(mine & theirs) > size
 
     def measure_distance(self, other: _Stack) -> tuple[int, int, str]:
@@ -177,14 +186,18 @@ def _list_stacks(
     start = [document for document in inventory.objects if is_primary(document) or is_installation(document)]
     relevant = set(inventory.graph.follow(start))
     stacks: dict[tuple[str, bool], _Stack] = {}
-    directories = _find_loose_roots(inventory, relevant)
+    loose = [found for source in inventory.sources if source.is_plain for found in source.objects]
+    directories = _find_forks(relevant.intersection(loose))
+    # If each cluster runs its own Argo CD, each has a directory of Applications, mostly with the same names.
+    argo_directories = _find_forks(found for found in loose if found.ref.kind == "Application")
     for source in inventory.sources:
         outermost = _find_root(source)
         root, destination = _name_root(outermost, find_project), read_destination(source)
         name = root if destination in ("", _OWN_CLUSTER) else f"{destination} from {root}"
         is_assumed = source in left_out
-        places = [name, *parent_paths(name)] if outermost.is_plain else []
-        group = next((place for place in places if place in directories), name)
+        forks = argo_directories if _is_argo(outermost) else directories
+        places = [name, *parent_paths(name)] if outermost.is_plain or _is_argo(outermost) else []
+        group = next((place for place in places if place in forks), name)
         stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
         stack.destination = stack.destination or destination
         stack.sources[source] = name
@@ -204,12 +217,11 @@ def _list_stacks(
     return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
 
 
-def _find_loose_roots(inventory: Inventory, relevant: set[Document]) -> set[str]:
+def _find_forks(documents: Iterable[Document]) -> set[str]:
     """Return the paths at which loose copies of one object part ways, such as `envs/dev` and `envs/prod`."""
     copies: dict[_Name, set[str]] = {}
-    for source in inventory.sources:
-        for document in relevant.intersection(source.objects) if source.is_plain else ():
-            copies.setdefault(_name(document), set()).add(source.path)
+    for document in documents:
+        copies.setdefault(_name(document), set()).add(document.path)
     roots = set()
     for paths in copies.values():
         for path, other in permutations(paths, 2):
@@ -283,7 +295,7 @@ def _check_left_out(
 ) -> tuple[bool, list[Source]]:
     """Return whether a kustomization leaves a source out, and the sources that build that kustomization.
 
-    It must be beside the source, or up to two directories above.
+    It must be beside the source or up to two directories above, or else list the directories beside it.
     """
     for depth, directory in enumerate(list(parent_paths(root.path))[:3]):
         neighbor = find_kustomization(directory)
@@ -299,7 +311,30 @@ def _check_left_out(
         for builder in builders:
             if builder.definition:
                 return root.path not in builder.inputs, builders
-    return False, []
+    builders = _find_sibling_users(root, inventory)
+    return bool(builders), builders
+
+
+def _find_sibling_users(root: Source, inventory: Inventory) -> list[Source]:
+    """Return the Flux or Argo CD builds that include the bases beside one that nothing lists.
+
+    In Flux's usual layout, `apps/prod` picks some of `apps/base/*`. The others are turned off.
+    """
+    if not isinstance(root, KustomizeSource) or root.definition:
+        return []
+    parent, users = PurePosixPath(root.path).parent.parent, list[Source]()
+    own = {_name(document)[:3] for document in root.objects}
+    for source in inventory.sources if parent.name else ():
+        if not isinstance(source, KustomizeSource) or not source.definition:
+            continue
+        # With the same files or objects as a deployed build, it is the overlay of another cluster.
+        shared = own.intersection(_name(document)[:3] for document in source.objects)
+        if 2 * len(shared) > len(own) or not root.candidate.plan.resources.isdisjoint(source.inputs):
+            return []
+        bases = source.candidate.plan.rewritten.keys() - {source.candidate.plan.path}
+        if any(PurePosixPath(path).parent.parent == parent for path in bases):
+            users.append(source)
+    return users
 
 
 def _assemble(
@@ -312,7 +347,7 @@ def _assemble(
             if source not in sources:
                 continue
             environment.stacks[source] = stack_name
-            for document in source.objects if source.is_built else ():
+            for document in _list_applied(source, stack) if source.is_built else ():
                 is_overridden = _name(document) in defined and _name(document) in stack.objects
                 if not is_overridden and document not in environment.sources:
                     environment.sources[document] = source
@@ -324,10 +359,19 @@ def _assemble(
     return environment
 
 
+def _list_applied(source: Source, stack: _Stack) -> list[Document]:
+    """Return a source's objects, except those that a later source of its Application replaces."""
+    replaced: set[_Name] = set()
+    for other in stack.sources if _is_argo(source) else ():
+        if other.definition is source.definition and other.order > source.order and other.is_built:
+            replaced.update(map(_name, other.objects))
+    return [document for document in source.objects if _name(document) not in replaced]
+
+
 def _find_strays(environment: Environment) -> Iterator[Document]:
     """Yield the objects that nothing deploys, although Flux or Argo CD deploys what they belong to.
 
-    Otherwise an example in `docs/` would excuse the same binding in production, or stand in for a model.
+    Otherwise an example in `docs/` would excuse the same binding or route, or stand in for a model.
     """
     for document, source in environment.sources.items():
         if source.definition is None:
@@ -335,6 +379,11 @@ def _find_strays(environment: Environment) -> Iterator[Document]:
         ref, related = document.ref, []
         if ref.kind == "ServiceAccount":
             related = environment.graph.find(ref.kind, ref.namespace, ref.name or "")
+        # A chart's routes are often applied by hand, unless Flux or Argo CD reads this repository too.
+        if ref.kind == "Service" and any(
+            isinstance(outer, KustomizeSource) and outer.definition for outer in source.chain
+        ):
+            related = environment.graph.find_mentions(ref.kind, ref.namespace, ref.name or "")
         for reference in list_references(document) if is_agent(document) else ():
             related += environment.graph.find(*reference[:3]) if reference.kind == "ModelConfig" else ()
         for other in related:

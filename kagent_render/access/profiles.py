@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from functools import cache
+from functools import cache, cached_property
 from typing import Final, NamedTuple
 
 from kagent_render.access.catalog import KAGENT_TOOLS
@@ -33,7 +33,7 @@ from kagent_render.manifests.objects import (
 )
 from kagent_render.manifests.toolpins import Ability, ToolPin
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
-from kagent_render.sources.kinds import Gap
+from kagent_render.sources.kinds import Gap, Source
 from kagent_render.sources.references import list_references
 from kagent_render.sources.routes import NamespacedName, matches_selector
 
@@ -169,6 +169,12 @@ class Profile:
     def servers(self) -> list[Server]:
         """Its MCP servers."""
         return list(dict.fromkeys(server for server, _ in self.bindings))
+
+    @cached_property
+    def sources(self) -> list[Source]:
+        """The sources of all that it depends on. Ask only once the profile is complete."""
+        reached = self.environment.graph.follow(self.documents)
+        return list(dict.fromkeys(self.environment.sources[document] for document in reached))
 
     def identify_tools(self) -> Hashable:
         """Return a key that agents share only if their `list_tool_powers` differ in nothing but origin."""

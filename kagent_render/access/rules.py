@@ -747,7 +747,7 @@ def _list_sources(profile: Profile) -> Iterator[Grant]:
     The version of a chart is not part of it.
     """
     environment = profile.environment
-    sources = [environment.sources[document] for document in environment.graph.follow(profile.documents)]
+    sources = list(profile.sources)
     sources += (gap.source for gap in profile.gaps if gap.source and gap.grants)
     for source in dict.fromkeys(outer for inner in sources for outer in inner.chain):
         if source.definition is None:
@@ -864,7 +864,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
     values for image tags, resources, replicas, scheduling, timeouts, logging, license keys and model names do
-    not, nor does turning off one of kagent's bundled agents.
+    not, nor does turning off one of kagent's bundled agents. Dropping a chart's unread values or patches
+    counts.
     """
     # `sources/units.py` decides which parts of the content a digest covers.
     for gap in profile.gaps:
@@ -877,6 +878,22 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
             step = Step(gap.remedy, place=SourcePosition(gap.path, gap.line, 1))
             yield Grant(
                 digest, f"{gap.path} was not reviewed:", gap.message, (step,), assumptions=assumptions
+            )
+    # The build shows a chart without its unread values, so it would look the same once they are dropped.
+    for source in profile.sources:
+        if isinstance(source, HelmSource):
+            release = source.release
+            step = Step("", place=release.position)
+            guards = frozenset(
+                Guard(name, Step(f"{name}, which may have restricted it")) for name in source.overrides
+            )
+            yield Grant(
+                (release.namespace, release.name),
+                f"release {release.name}",
+                "",
+                (step,),
+                guards=guards,
+                is_only_guards=True,
             )
     for document, namespace in profile.documents.items():
         if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):

@@ -38,6 +38,9 @@ def compare_abilities(profiles: Iterable[Profile], comparison: Comparison) -> li
     changes: list[Change] = []
     for new in profiles:
         old, findings = comparison.earlier[new], comparison.by_profile[new]
+        # A leftover copy of an agent has not lost what the deployed one has.
+        if new.document in new.environment.assumed:
+            old = [copy for copy in old if copy.document in copy.environment.assumed] or old
         changes += _compare_tools(old, new, has_finding=any(found.rule == "ability" for found in findings))
         before, after = _list_accounts(old), _list_accounts([new])
         for holder in sorted(before.keys() & after.keys()):

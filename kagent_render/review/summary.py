@@ -20,7 +20,7 @@ from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.textdiff import Redactor, config_diff, redact_settings
 from kagent_render.sources.units import strip_comments
 
-_REFORMATTED: Final = "changes only comments, formatting or order"
+_REFORMATTED: Final = "changes only comments or formatting"
 _UNKNOWN: Final = "see its diff"
 _HIDDEN: Final = "lines that may be secret"
 MINOR_SUMMARIES: Final = (
@@ -166,7 +166,7 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
     old, new = ({path: side[path] for path in side if path[0] in kept} for side in (old, new))
     edits = _describe_edits(old, new)
     items += sorted(edits, key=lambda edit: not _NOTABLE.search(edit)) if edits[_MAX_ITEMS:] else edits
-    has_same_words = sorted(strip_comments(before).split()) == sorted(strip_comments(after).split())
+    has_same_words = strip_comments(before).split() == strip_comments(after).split()
     summary = _join_items(items) or (_REFORMATTED if has_same_words else _UNKNOWN)
     # The diff may go only if the summary has the end of each of its lines, which is the value.
     endings = [line[1:].split()[-1] for line in lines if line[0] in "+-" and line[1:].strip()]
@@ -215,6 +215,8 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
         key, value = (setting[1].strip('"'), setting[2]) if setting else ("", entry)
         if value in ("", "{", "[", "|", "|-", ">", ">-"):
             parents.append((column, key))
+        elif key == "name" and keys[-1:] == ["set"]:  # Terraform's form of a Helm value
+            parents[-1] = parents[-1][0], value.strip('"')
         elif key == "name" and entry != text:
             parents.append((start, value))
             yield [*keys, value], _Value("", "")

@@ -37,6 +37,11 @@ _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
+_VARIABLE: Final = re.compile(
+    r"""variable +"(?P<name>[\w-]+)| *(?P<sensitive>sensitive *= *true)"""
+    r"""|[ -]*"?path"?: \S*/(?P<field>[\w.-]+)"""
+)
+
 _LIST: Final = re.compile(r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(\[(?P<items>[^\[\]{]*)|#|$)""")
 _ITEM: Final = re.compile(r"""\s*(- +["']?|["'])(?P<value>[^\s"'{-](?:[^"':]|:(?=\S))*+)["']?,?( +#.*)?""")
 
@@ -80,13 +85,18 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
             continue
         block_indent, text = None, checked
         arn = _ARN.search(checked)
+        # A Terraform variable and a JSON patch also name their value on another line.
+        if named := _VARIABLE.match(line):
+            variable = "password" if named["sensitive"] else named["name"] or named["field"]
         for setting in _SETTING.finditer(checked):
             if arn and arn.start() <= setting.start() < arn.end():
                 continue
             name, value = setting["name"], setting["value"]
             # An environment variable or a Helm parameter has its name and its value in separate fields.
             variable = value if name == "name" else variable
-            if must_hide(variable if name == "value" else name, value):
+            if must_hide(
+                variable if name == "value" or (name == "default" and "=" in setting[0]) else name, value
+            ):
                 block_indent = indent if value[0] in "|><" else None
                 text = f"{checked[: setting.start('value')]}(not shown)"
                 break

@@ -28,7 +28,7 @@ from kagent_render.sources.built import (
     with_default_namespace,
     with_metadata,
 )
-from kagent_render.sources.checkout import CHART_FILE, Checkout, parent_paths, resolve_path
+from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths, resolve_path
 from kagent_render.sources.deployers import find_deployers
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.graph import ObjectGraph
@@ -42,8 +42,9 @@ from kagent_render.sources.parsing import (
     parse_values,
     visible_text,
 )
-from kagent_render.sources.references import is_agent
+from kagent_render.sources.references import Reference, is_agent, list_upstreams
 from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
+from kagent_render.sources.routes import PROXY
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
 from kagent_render.sources.units import (
@@ -158,6 +159,15 @@ class Context:
     candidates: list[Candidate] = field(default_factory=list)
     releases: dict[object, HelmSource] = field(default_factory=dict)
 
+    def is_elsewhere(self, source: Source, document: Document) -> bool:
+        """Return whether only other clusters get an object. A cluster has one root of a name."""
+        own = source.chain[0].definition
+        for owner in self.owners[document]:
+            other = owner.chain[0].definition
+            if not (own and other and own.ref == other.ref and own.path != other.path):
+                return False
+        return True
+
     def closeness(self, source: Source, document: Document) -> tuple[int, bool, int]:
         """Rank the copies of an object by how likely each is to be deployed together with `source`."""
         ranks = []
@@ -202,6 +212,8 @@ class Source:
         settings: The parts of `definition` that decide where the objects come from and go.
         is_tried: Whether `build` has been called.
         is_built: Whether it succeeded.
+        order: Its index among the sources of an Application. If several define an object, the last one wins.
+        overrides: Names the values and patches of a chart that the build lacks. They may restrict it.
         matters: Whether an agent may depend on this source. If not, its gaps are ignored.
     """
 
@@ -223,6 +235,8 @@ class Source:
         self.objects: list[Document] = []
         self.settings: list[Document] = []
         self.gaps: list[Gap] = []
+        self.order = 0
+        self.overrides: list[str] = []
         self.is_tried = self.is_built = self.matters = False
 
     @property
@@ -380,6 +394,8 @@ class KustomizeSource(Source):
         )
         super().__init__(context, label or ".", candidate.path, parent, definition)
         self.candidate = candidate
+        if candidate.deployer and isinstance(index := candidate.deployer.field[-1], int):
+            self.order = index
         self._failure: Gap | None = None
         self._own_objects: list[Document] = []
         self._options = candidate.deployer.options if candidate.deployer else {}
@@ -543,7 +559,7 @@ class KustomizeSource(Source):
         if (
             self.definition
             and plan.path
-            and (self._is_foreign or not (plan.resources or plan.errors or plan.dropped))
+            and (self._is_foreign or not (plan.resources or plan.generated or plan.errors or plan.dropped))
         ):
             self._add_other_repository()
             return
@@ -684,6 +700,8 @@ class KustomizeSource(Source):
             units.append("the build fails")
         if dropped.key == "helmcharts":
             # The chart is a source of its own, but kustomize would go on to edit its objects.
+            if "patch" in repr(edits):
+                self.overrides.append("kustomize's patches")
             if edits:
                 self._add_gap(
                     ("kustomize's edits to the objects of `helmCharts` are not built", _READ_THE_DIFF),
@@ -722,6 +740,8 @@ def find_releases(context: Context, definition: Document, parent: Source | None)
 
     def find(kind: str, namespace: str | None, name: str) -> Sequence[Document]:
         copies = context.graph.find(kind, namespace, name)
+        if parent and kind in ("ConfigMap", "Secret"):
+            copies = [copy for copy in copies if not context.is_elsewhere(parent, copy)]
         return (
             sorted(copies, key=lambda copy: context.closeness(parent, copy), reverse=True)
             if parent
@@ -757,7 +777,7 @@ class HelmSource(Source):
         definition: Document | None = None,
     ) -> None:
         super().__init__(context, label, release.position.path, parent, definition)
-        self.release = release
+        self.release, self.order = release, release.order
         self.identity = (
             label,
             repr([release.chart, release.namespace, release.values, release.flags, release.post_renderers]),
@@ -874,7 +894,7 @@ class HelmSource(Source):
             return True
         if isinstance(self.release.chart, RemoteChart):
             is_listed = self.definition is None
-            return is_listed or self._deploys_agents
+            return is_listed or self._deploys_agents or self._routes_to_path(needs)
         return self._mentions_kagent or self._hides_target(needs.targets)
 
     @cached_property
@@ -886,6 +906,20 @@ class HelmSource(Source):
         """The kinds and names in the chart, its values and its patches."""
         settings = ascii([self.release.name, self._values, self.release.flags, self.release.post_renderers])
         return set().union(*map(_split_names, [settings.replace("\\n", " ").encode(), *self._read_inputs()]))
+
+    @cached_property
+    def _upstreams(self) -> set[Reference]:
+        is_proxy = bool(PROXY.search(f"{self.release.name} {self.release.chart_name}"))
+        values = [*self._values, *map(read_set_flag, self.release.flags)]
+        return set(list_upstreams(values, self.release.namespace, is_proxy=is_proxy))
+
+    def _routes_to_path(self, needs: Needs) -> bool:
+        """Return whether the values send requests to kagent or a tool server, as those of a tunnel can."""
+        for service in self._upstreams:
+            is_reached = not needs.reached.isdisjoint(self.context.graph.find(*service[:3]))
+            if is_reached or service.name.endswith(("kagent-ui", "kagent-controller", "kagent-tools")):
+                return True
+        return False
 
     def _hides_target(self, targets: set[str]) -> bool:
         """Return whether a local chart failed to build, and may give a role to an account on a path."""
@@ -938,6 +972,7 @@ class HelmSource(Source):
         names = [self.release.chart_name, *(dependency.get("name") for dependency, _ in self._build.missing)]
         if (
             self._deploys_agents
+            or self._routes_to_path(needs)
             or self._hides_target(needs.targets)
             or not needs.reached.isdisjoint(self.objects)
             or any(_names_agents(str(name)) for name in names)
@@ -970,6 +1005,10 @@ class HelmSource(Source):
             )
             # A value that can only be a credential may be rotated.
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
+            if not is_credential and (copies or not get_field(reference, "optional")):
+                self.overrides.append(
+                    f"the values in {get_field(reference, 'kind')} {get_field(reference, 'name')}"
+                )
             unit = [reference, None if is_credential else secrets]
             self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit])
         installation = [release.name, release.namespace, release.post_renderers]
@@ -1001,6 +1040,8 @@ class HelmSource(Source):
             )
             return
         self.is_built = True
+        if self.parent and is_kustomization(self.path):
+            self.overrides += self.parent.overrides
         for dependency, problem in self._build.missing:
             # Only the values that reach the missing subchart, or that enable it, can change what it deploys.
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]

@@ -25,6 +25,7 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.v0 import DEFAULT_MODEL, OLD_GROUP, format_pattern
 from kagent_render.sources.routes import (
     NamespacedName,
+    find_addresses,
     pod_template,
 )
 
@@ -287,6 +288,15 @@ def _find_mentions(document: Document) -> Iterator[Reference]:
             yield Reference(kind, namespace or ref.namespace, text)
         elif kind == "Service" or ".svc" in text or _DESTINATION_FIELD.search(place):
             yield from read_service_url(text, namespace or ref.namespace)
+
+
+def list_upstreams(values: object, namespace: str | None, *, is_proxy: bool) -> Iterator[Reference]:
+    """Yield the Services to which Helm values may route requests. A dashboard's link to one is no route."""
+    for at, text in walk_fields(values):
+        if is_proxy or _DESTINATION_FIELD.search(format_pattern(at).lower()):
+            home = get_field(values, *at[:-1], "namespace") or namespace
+            for address in find_addresses(text) or [text]:
+                yield from read_service_url(address, str(home or ""))
 
 
 def read_service_url(url: str, namespace: str | None) -> Iterator[Reference]:

@@ -69,6 +69,7 @@ class Release:
         unread_values: The references to values that cannot be read, each with its Secret if that is in Git.
         origin: The repository of the chart and its values files, with the revision if it is a Git repository.
         problem: Why the release cannot be built, if that is already known.
+        order: Its index among the sources of an Application.
     """
 
     chart: RemoteChart | str
@@ -83,6 +84,7 @@ class Release:
     unread_values: list[tuple[object, Sequence[Document]]] = field(default_factory=list)
     origin: object = None
     problem: str = ""
+    order: int = 0
 
     @property
     def chart_name(self) -> str:
@@ -242,6 +244,7 @@ def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath
     namespace = _text(helm, "namespace") or _text(document.value, "spec", "destination", "namespace")
     name = _text(helm, "releaseName") or document.ref.name or ""
     release = Release(chart, name, namespace or None, document.position(source_field))
+    release.order = list_source_fields(document).index(source_field)
     release.origin = origins = [f"{url} {version}" if isinstance(chart, str) else url]
     for other in get_list(document.value, "spec", "sources"):
         if _text(other, "ref"):

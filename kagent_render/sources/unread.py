@@ -508,7 +508,8 @@ class UnreadFinder:
             is_related = any(
                 _names_kagent(pattern) or fnmatch.filter(deployed, pattern) for pattern in patterns
             )
-            units = [_without_other_applications(body)] if is_related else []
+            deployed += filter(None, self._directories)
+            units = [_without_other_applications(body, deployed)] if is_related else []
             units += [self._read(path) for path in files if is_related or _names_kagent(path)]
         elif ref.kind == "ResourceSet":
             # Its inputs may supply the name of the chart or the account.
@@ -580,13 +581,19 @@ def _names_kagent(value: object) -> bool:
     return mentions_kagent(ascii(value).encode())
 
 
-def _without_other_applications(value: object, key: str = "") -> object:
-    """Drop the other elements from an ApplicationSet's list of applications, if kagent is one of them."""
+def _without_other_applications(value: object, deployed: Sequence[str], key: str = "") -> object:
+    """Keep only an ApplicationSet's entries for kagent, and for the `deployed` directories of agents."""
     if isinstance(value, dict):
-        return {name: _without_other_applications(item, name) for name, item in value.items()}
+        return {name: _without_other_applications(item, deployed, name) for name, item in value.items()}
+    if key == "directories" and isinstance(value, list):
+        return [
+            item
+            for item in value
+            if _names_kagent(item) or fnmatch.filter(deployed, str(get_field(item, "path")))
+        ]
     if isinstance(value, list):
         own = [item for item in value if key == "elements" and _names_kagent(item)]
-        return own or [_without_other_applications(item) for item in value]
+        return own or [_without_other_applications(item, deployed) for item in value]
     return value
 
 

@@ -29,6 +29,9 @@ def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
         ("args:\n- one\n- two", "args:\n- two\n- one"),
         ("a: 1", "a: " + "long " * 30),
         ("password: tulip", "password: tulips"),
+        ("", "- op: add\n  path: /spec/password\n  value: tulip"),
+        ("", 'variable "api_key" {\n  default = "tulip"\n}'),
+        ("", 'variable "word" {\n  sensitive = true\n  default = "tulip"\n}'),
         ("a: 1\ndeny:\n  who: x", "a: 2\nallow:\n  who: x"),
         ("a: 1\nscript: |\n  run", "a: 2\nscript: |\n  #!/bin/other\n  run"),
     ],
@@ -36,13 +39,14 @@ def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
 def test_diff_is_kept_if_it_says_more(old: str, new: str) -> None:
     patch = diff_settings(old, new)
     assert not patch.is_summarized
-    assert "tulip" not in patch.summary
+    assert "tulip" not in str(patch)
 
 
 RELEASE = 'resource "helm_release" "main" {\n  chart = "kagent"\n}'
 AGENT = "apiVersion: v1\nkind: Agent\nmetadata:\n  namespace: shop\n  name: clerk"
 
 
+SWITCHES = 'set {\n  name = "a"\n  value = %s\n}\nset {\n  name = "b"\n  value = %s\n}'
 IMAGES = (
     "ui:\n  a: 1\n  b: 1\n  c: 1\n  image:\n    tag: 5\napi:\n  a: 1\n  b: 1\n  c: 1\n  image:\n    tag: 6"
 )
@@ -53,8 +57,9 @@ IMAGES = (
     [
         ("", RELEASE, "installs kagent; adds helm_release main"),
         ("", RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
-        (RELEASE, RELEASE.replace(" =", "   ="), "changes only comments, formatting or order"),
+        (RELEASE, RELEASE.replace(" =", "   ="), "changes only comments or formatting"),
         ('password = "tulip"', 'password  = "tulips"', "changes password"),
+        (SWITCHES % ("on", "off"), SWITCHES % ("off", "on"), "a on → off; b off → on"),
         ("", AGENT, "adds Agent clerk"),
         (AGENT, "", "deletes Agent clerk"),
         (IMAGES, IMAGES.replace("5", "7").replace("6", "8"), "ui.image.tag 5 → 7; api.image.tag 6 → 8"),

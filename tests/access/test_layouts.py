@@ -1,0 +1,253 @@
+"""The ways in which Flux and Argo CD repositories spread one agent's access over several sources."""
+
+import pytest
+
+from tests.access.objects import ADMIN, Json, agent, binding, manifest, workload
+from tests.access.scenarios import (
+    BASE,
+    FLEET,
+    FLUX_SOURCE,
+    JWT,
+    NO_BASE,
+    VIEW,
+    Scenario,
+    argo,
+    argo_application,
+    custom,
+    environments,
+    files,
+    flux_clusters,
+    in_dev,
+    policy,
+    rewritten,
+    route,
+)
+from tests.access.test_rules import review
+from tests.inputs.repository import Repository
+from tests.running import run
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+HELM = "helm.toolkit.fluxcd.io/v2"
+NOTES = files(notes=manifest("ConfigMap", "web/notes"))
+
+
+@pytest.fixture(autouse=True)
+def _builders() -> None:
+    find_program("helm")
+    find_program("kustomize")
+
+
+def under(directory: str, originals: Json) -> Json:
+    return {f"{directory}/{path}": text for path, text in originals.items()}
+
+
+def base(name: str, originals: Json) -> Json:
+    return under(f"base/{name}", originals | {"kustomization.yaml": {"resources": [*originals]}})
+
+
+def picks(*names: str) -> Json:
+    return in_dev({"kustomization.yaml": {"resources": [f"../../base/{name}" for name in names]}})
+
+
+def chart(role: str, directory: str = "chart") -> Json:
+    """Return a chart with the agent and its server, whose role is a value."""
+    templates = BASE | rewritten(files(roles=VIEW), view="{{ .Values.role }}")
+    about = {
+        "Chart.yaml": {"apiVersion": "v2", "name": "team", "version": "1.0.0"},
+        "values.yaml": {"role": role},
+    }
+    return under(directory, about | under("templates", templates))
+
+
+def installed(*values_from: Json) -> Json:
+    source = {"spec": {"chart": "./chart", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}}}
+    return custom("HelmRelease", "ops/team", HELM, chart=source, valuesFrom=list(values_from))
+
+
+def downloaded(name: str, **values: object) -> Json:
+    source = {
+        "spec": {"chart": name, "version": "1.0.0", "sourceRef": {"kind": "HelmRepository", "name": "a"}}
+    }
+    repository = custom("HelmRepository", "kagent/a", FLUX_SOURCE, url="https://charts.invalid")
+    return repository | custom("HelmRelease", f"kagent/{name}", HELM, chart=source, values=values)
+
+
+def inflated(**fields: object) -> Json:
+    charts = [{"name": "team", "releaseName": "team", "namespace": "ops"}]
+    return {"app/kustomization.yaml": {"helmCharts": charts, **fields}}
+
+
+def directories(*paths: str) -> Json:
+    generators = [{"git": {"directories": [{"path": path} for path in paths]}}]
+    template = {"spec": {"source": FLEET | {"path": "{{path}}"}}}
+    return custom(
+        "ApplicationSet", "argocd/all", "argoproj.io/v1alpha1", generators=generators, template=template
+    )
+
+
+DEV = flux_clusters(dev="dev")
+SETTINGS = {"kind": "ConfigMap", "name": "settings"}
+RESTRICTED = installed(SETTINGS | {"optional": True}) | files(
+    settings=manifest("ConfigMap", "ops/settings", data={"values.yaml": "role: view"})
+)
+GENERATOR = {
+    "namespace": "ops",
+    "generatorOptions": {"disableNameSuffixHash": True},
+    "configMapGenerator": [{"name": "settings", "files": ["values.yaml"]}],
+}
+GENERATED_VALUES = under(
+    "config", {"kustomization.yaml": GENERATOR, "values.yaml": {"role": "view"}}
+) | in_dev(
+    custom(
+        "Kustomization",
+        "flux-system/config",
+        "kustomize.toolkit.fluxcd.io/v1",
+        path="config",
+        sourceRef={"kind": "GitRepository", "name": "flux-system"},
+    )
+)
+ROLES_APP = files(roles=argo_application("roles", "roles"))
+MORE_ROLES = files(roles__admin=binding("more", "cluster-admin"))
+UI_URL = "http://kagent-ui.kagent.svc:8080"
+
+GAINS: dict[str, tuple[str, Json, Json]] = {
+    "values that a sibling generates": (
+        "ability",
+        chart("view") | DEV | in_dev(installed(SETTINGS)) | GENERATED_VALUES,
+        {"config/values.yaml": {"role": "cluster-admin"}},
+    ),
+    "values that only another cluster has": (
+        "ability",
+        chart("cluster-admin")
+        | flux_clusters(dev="dev", prod="prod")
+        | in_dev(RESTRICTED)
+        | under("envs/prod", RESTRICTED),
+        {"envs/prod/settings.yaml": None},
+    ),
+    "secret values dropped": (
+        "unread",
+        chart("cluster-admin") | installed(SETTINGS | {"kind": "Secret"}),
+        installed(),
+    ),
+    "patch of an inflated chart dropped": (
+        "unread",
+        chart("cluster-admin", "app/charts/team")
+        | inflated(
+            patches=[{"target": {"kind": "Agent"}, "patch": "- {op: remove, path: /spec/declarative/tools}"}]
+        ),
+        inflated(),
+    ),
+    "base turned on": (
+        "ability",
+        DEV | base("web", NOTES) | base("team", BASE | files(roles=ADMIN)) | picks("web"),
+        picks("web", "team"),
+    ),
+    "base with the login turned off": (
+        "exposure",
+        DEV | base("team", BASE | route()) | base("login", policy(**JWT)) | picks("team", "login"),
+        picks("team"),
+    ),
+    "overlay that is applied by hand catches up": (
+        "ability",
+        DEV | base("dev", BASE | files(roles=ADMIN)) | base("prod", BASE) | picks("dev"),
+        under("base/prod", files(roles=ADMIN)),
+    ),
+    "example of a route deployed": (
+        "exposure",
+        DEV | in_dev(BASE | files(ui=workload("kagent/kagent-ui"))) | under("docs", route()),
+        in_dev(route()),
+    ),
+    "tunnel's chart": (
+        "unread",
+        BASE | downloaded("tunnel"),
+        downloaded("tunnel", config=f"forward {UI_URL}"),
+    ),
+    "route in a generic chart": (
+        "unread",
+        BASE | downloaded("app"),
+        downloaded("app", route={"backendRefs": [{"name": "tools", "namespace": "ops"}]}),
+    ),
+    "Application copied to another cluster's directory": (
+        "ability",
+        environments(dev=VIEW, prod=VIEW)
+        | MORE_ROLES
+        | under("clusters/dev", ROLES_APP)
+        | files(
+            clusters__dev__team=argo_application("team", "envs/dev"),
+            clusters__prod__team=argo_application("team", "envs/prod"),
+        ),
+        under("clusters/prod", ROLES_APP),
+    ),
+    "one cluster by name and by URL": (
+        "ability",
+        in_dev(BASE)
+        | under("roles", NOTES)
+        | files(team=argo_application("team", "envs/dev", "prod"))
+        | argo(source=FLEET | {"path": "roles"}, destination={"server": "https://prod.example.com"}),
+        MORE_ROLES,
+    ),
+    "small Application that repeats the account": (
+        "ability",
+        in_dev(BASE)
+        | ROLES_APP
+        | files(
+            team=argo_application("team", "envs/dev"),
+            roles__account=[manifest("ServiceAccount", "ops/tools"), VIEW],
+        ),
+        MORE_ROLES,
+    ),
+    "override in a later source deleted": (
+        "ability",
+        chart("cluster-admin")
+        | in_dev(NOTES | files(agent=agent()))
+        | argo(source=None, sources=[FLEET | {"path": path} for path in ("chart", "envs/dev")]),
+        {"envs/dev/agent.yaml": None},
+    ),
+    "directory of roles in an ApplicationSet": (
+        "unread",
+        in_dev(BASE) | MORE_ROLES | directories("envs/dev"),
+        directories("envs/dev", "roles"),
+    ),
+}
+"""The rule that each edit fails, the files before it, and the edit."""
+
+ROUTINE: dict[str, Scenario] = {
+    "base turned off": (DEV | base("web", NOTES) | base("team", BASE) | picks("web", "team"), picks("web")),
+    "dashboard's link": (BASE | downloaded("home"), downloaded("home", links=[{"href": UI_URL}])),
+    "API key no longer taken from a Secret": (
+        chart("view") | installed(SETTINGS | {"kind": "Secret", "targetPath": "apiKey"}),
+        installed(),
+    ),
+    "optional values that never existed": (
+        chart("view") | installed(SETTINGS | {"optional": True}),
+        installed(),
+    ),
+    "unrelated directory in an ApplicationSet": (
+        in_dev(BASE) | under("web", NOTES) | directories("envs/dev"),
+        directories("envs/dev", "web"),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", GAINS)
+def test_gain_fails(repo: Repository, name: str) -> None:
+    rule, before, edit = GAINS[name]
+    assert rule in [finding["rule"] for finding in review(repo, NO_BASE | before, edit)["findings"]]
+
+
+@pytest.mark.parametrize("name", ROUTINE)
+def test_routine_edit_passes(repo: Repository, name: str) -> None:
+    before, edit = ROUTINE[name]
+    assert review(repo, NO_BASE | before, edit)["findings"] == []
+
+
+def test_leftover_wrapper_is_no_change(repo: Repository) -> None:
+    inner = BASE | files(roles=ADMIN) | {"kustomization.yaml": {"namespace": "ops", "resources": [*BASE]}}
+    wrappers = {
+        "kustomization.yaml": {"resources": ["team/app"]},
+        "team/kustomization.yaml": {"resources": ["app"]},
+    }
+    review(repo, NO_BASE | DEV | in_dev(under("team/app", inner) | wrappers), {})
+    assert run("diff", cwd=repo.path).out.startswith("No agent changed")
