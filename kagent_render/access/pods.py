@@ -20,9 +20,6 @@ from kagent_render.sources.parsing import parse_values
 from kagent_render.sources.routes import pod_template
 from kagent_render.sources.secrets import NAME_HASH
 
-SECRET_VALUE: Final = "${secret}"  # noqa: S105
-"""Stands for what a template takes from a secret store."""
-
 _POD_FIELDS: Final[Mapping[str, FieldPath]] = {
     "Pod": ("spec",),
     "CronJob": ("spec", "jobTemplate", "spec", "template", "spec"),
@@ -155,7 +152,7 @@ class Pod:
             for producer in self.environment.graph.find("Secret", secret.namespace, secret.name):
                 for key, text in as_mapping(get_field(producer.value, *at)).items():
                     if secret.key in ("*", key):
-                        literal = re.sub(r"\{\{.*?\}\}", SECRET_VALUE, str(text))
+                        literal = re.sub(r"\{\{.*?\}\}", "${secret}", str(text))
                         yield Setting(f"variable {key}", literal, step_at(producer, *at, key))
 
 

@@ -19,7 +19,7 @@ from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
 from kagent_render.access.known_fields import name_unknown_fields, read_unknown_fields
-from kagent_render.access.pods import SECRET_VALUE, Pod, SecretUse, Setting, list_secrets, read_pod
+from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
 from kagent_render.access.rbac import ANY, EVERYTHING
@@ -505,7 +505,10 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
     settings: list[Setting] = []
     if is_opaque and not pod.programs:
         settings += pod.list_configuration()
-        settings += (found for found in pod.list_secret_templates() if SECRET_VALUE not in found.value)
+        # The rest of a Secret's template mostly shapes the login, apart from its addresses.
+        for setting in pod.list_secret_templates():
+            if _READ_ONLY.fullmatch(f"{setting.name}={setting.value}"):
+                settings.append(setting)
     for container in pod.containers:
         image = image_repository(
             str(container.spec.get("image") or container.spec.get("imageRegistry") or "")

@@ -89,7 +89,6 @@ def pod_template(document: Document) -> Mapping[str, Any]:
         pod = as_mapping(spec.get("deployment"))
         account = pod.get("serviceAccountName") or ref.name
         variables = [{"name": name, "value": value} for name, value in as_mapping(pod.get("env")).items()]
-        variables += get_list(pod, "env")
         container = {**pod, "command": [pod["cmd"]] if pod.get("cmd") else [], "env": variables}
     labels = {"app.kubernetes.io/name": ref.name, "app.kubernetes.io/instance": ref.name}
     return {

@@ -762,9 +762,9 @@ def broken_application(prompt: str) -> Json:
     return git_source() | kustomization("sync.yaml") | inner | draft
 
 
-def templated_host(host: str) -> Json:
+def templated_host(host: str, **more: str) -> Json:
     """Give the server its address and its token in one Secret."""
-    template = {"data": {"API_URL": f"https://{host}", "TOKEN": "{{ .key }}"}}
+    template = {"data": {"API_URL": f"https://{host}", "TOKEN": "{{ .key }}", **more}}
     return unknown(envFrom=[{"secretRef": {"name": "openai"}}]) | synced_secret(target={"template": template})
 
 
@@ -1300,9 +1300,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
-        "setting in an ExternalSecret's template": (
+        "read-only dropped from an ExternalSecret's template": (
+            templated_host("a.example.com", READ_ONLY="true"),
             templated_host("a.example.com"),
-            templated_host("a.example.com/admin"),
         ),
         "operator on a secret Flux variable": (
             SECRET_VARIABLES | variable_host("DB"),
@@ -1987,10 +1987,9 @@ ONE_WAY = {
 ROUTINE: dict[str, Scenario] = {
     "unit test of a chart": ({}, {"tests/agent_test.yaml": UNIT_TEST}),
     "another missing file in a broken build": (models_beside("b.yaml"), models_beside("c.yaml")),
-    "variable moved to an ExternalSecret's template": (
-        synced_secret()
-        | unknown(envFrom=[{"secretRef": {"name": "openai"}}], env=env(API_URL="https://a.example.com")),
+    "user name in an ExternalSecret's template": (
         templated_host("a.example.com"),
+        templated_host("a.example.com", USER="b"),
     ),
     "edit of a broken application that is turned off": (broken_application("a"), broken_application("b")),
     "unread chart turned off": (UNREAD_CHART | kustomization("chart.yaml"), kustomization()),
