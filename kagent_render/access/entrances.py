@@ -29,7 +29,7 @@ _GUARD_NAME: Final = re.compile(
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
 _CHECKS_CALLERS: Final = re.compile(
-    r"(?i)auth(?!entik_|.*(header|signin|realm))|oidc|jwt|allow|whitelist|rbac|rules|middleware|plugins|internal|snippet"
+    r"(?i)auth(?!entik_|.*(header|signin|realm))|oidc|jwt|allow|whitelist|rbac|rules|internal|sso|login"
     r"|security-group|backend-config|email|github"
 )
 """Matches those that a review names as the protection of a way in. This decides no verdict."""
@@ -227,12 +227,9 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str],
         step = step_at(route, "spec")
         guards = set()
         for entry in filters:
-            guards.add(
-                Guard(
-                    freeze(entry),
-                    step._replace(text=f"the filter {get_field(entry, 'name') or 'externalAuth'}"),
-                )
-            )
+            name = str(get_field(entry, "name") or "externalAuth")
+            shown = step._replace(text=f"the filter {name}")
+            guards.add(Guard(freeze(entry), shown, checks_callers=bool(_CHECKS_CALLERS.search(name))))
         if listeners and all(listeners):
             shown = step._replace(text=f"the listener of {step.text}")
             guards.add(Guard(frozenset(map(str, listeners)), shown, checks_callers=False))
@@ -277,8 +274,9 @@ def read_guards(
             elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
                 # Each of a list of middlewares is a guard.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
+                    hint = part if name.endswith(("middlewares", "plugins", "snippet")) else name
                     guards.add(
-                        Guard((name, part.strip()), shown, checks_callers=bool(_CHECKS_CALLERS.search(name)))
+                        Guard((name, part.strip()), shown, checks_callers=bool(_CHECKS_CALLERS.search(hint)))
                     )
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.

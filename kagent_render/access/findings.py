@@ -288,7 +288,7 @@ def _write_sentences(cause: Step, gains: Sequence[_Gain], dropped: Sequence[Gran
     elif all(gain.grant.assumptions for gain in gains):
         sentences[-1] += " (assumed)"
     sentences += dict.fromkeys(gain.grant.note for gain in gains if gain.grant.note and not gain.lost)
-    return "; ".join(sentences).replace("...}", "}")
+    return "; ".join(sentences).replace("...}", "}")  # Show an unresolved `${NAME...}` as it is written.
 
 
 def _describe_history(

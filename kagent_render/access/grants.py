@@ -92,7 +92,7 @@ class Baseline:
 
 
 def _subtract_guards(old: Grant, new: Grant) -> frozenset[Guard]:
-    """Return the guards that were lost. We do not evaluate one, so any edit but a shorter list loses it."""
+    """Return the guards that were lost. We do not evaluate one, so any edit but a narrower list loses it."""
     lost = set(old.guards - new.guards)
     for before, after in product(tuple(lost), new.guards):
         if before.value == after.value and _admits_no_more(

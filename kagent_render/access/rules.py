@@ -86,7 +86,11 @@ def _list_abilities(profile: Profile) -> Iterator[Grant]:
 
     `write` and `unknown` are granted for one tool, server and login. Writing a custom resource is `unknown`.
     A shell in its own sandbox is not a grant, but what it reaches is.
+
+    A cataloged Kubernetes tool grants the requests that its server's roles allow, so it passes if the agent's
+    other tools can make them already. If a server's options select other toolsets, its writing tools are new.
     """
+    # `Server.list_powers` combines `catalog.toml` with the server's options and roles.
     for tool_power in profile.list_tool_powers():
         tool, power = tool_power
         if not tool.needs_approval and power.extent != SANDBOXED_SHELL.extent:
@@ -341,7 +345,7 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
     settings = as_mapping(spec.get(provider.block) if provider else spec)
     # kagent ignores a misspelled `baseURL`, which therefore must not excuse the real field.
     unknown = as_mapping(get_field(read_unknown_fields(model), "spec", provider.block) if provider else None)
-    settings = {key: value for key, value in settings.items() if not isinstance(unknown.get(key), str)}
+    settings = {key: value for key, value in settings.items() if unknown.get(key) != value}
     urls = [text for at, text in walk_fields(settings) if re.search("(?i)(url|host|endpoint)$", str(at[-1]))]
     if source := as_mapping(settings.get("endpointFrom")):
         copies = environment.find("ConfigMap", namespace, str(source.get("name")))
@@ -701,7 +705,7 @@ def _describe_guards(guards: Iterable[Guard], service: str, environment: Environ
     note = (
         f"behind {format_names(names)} (not evaluated)"
         if names
-        else "no login or allow list was found on the way"
+        else "no login or allow list was recognized on the way"
     )
     is_kagent = service.endswith(("kagent", "kagent-ui", "kagent-controller"))
     mode = read_installation(environment).login_mode if is_kagent else ""
@@ -868,9 +872,9 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
     values for image tags, resources, replicas, scheduling, timeouts, logging, license keys and model names do
     not, nor does turning off one of kagent's bundled agents. Dropping a chart's unread values or patches
-    counts.
+    counts, and so does a missing file anywhere in a build with kagent objects.
     """
-    # `sources/units.py` decides which parts of the content a digest covers.
+    # `Source.list_gaps` and `UnreadFinder` decide which parts of the content get a digest.
     for gap in profile.gaps:
         is_left_out = gap.source in profile.environment.left_out
         # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.
@@ -888,7 +892,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
             release = source.release
             step = Step("", place=release.position)
             guards = frozenset(
-                Guard(name, Step(f"{name}, which may have restricted it")) for name in source.overrides
+                Guard(key, Step(f"{name}, which may have restricted it"))
+                for key, name in source.overrides.items()
             )
             yield Grant(
                 (release.namespace, release.name),

@@ -45,7 +45,7 @@ class Guard:
     """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
 
     If it is a list of allowed addresses or callers, `admits` has that list as JSON. `checks_callers` is
-    false if it only narrows the route, as a listener does. That too is only shown.
+    false if it only narrows the route, as a listener does, or if it may not apply. That too is only shown.
     """
 
     value: Hashable

@@ -311,13 +311,11 @@ def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
     for source in head.inventory.sources:
         if not (isinstance(source, HelmSource) and source.label in head.charts and source.is_built):
             continue
-        is_upgrade = (
-            base.charts.get(source.label, head.charts[source.label]).version
-            != head.charts[source.label].version
-        )
+        version = head.charts[source.label].version
         for path in sorted({source.path, *source.inputs} - {file.path for file in review.unreviewed}):
             patch = diff_file(base, head, path)
-            is_only_version = is_upgrade and path == source.path and ";" not in patch.summary
+            new_lines = [line for line in patch.lines if line.startswith("+")]
+            is_only_version = bool(version and new_lines) and all(version in line for line in new_lines)
             if (
                 patch.kind is ChangeKind.CHANGED
                 and patch.summary not in MINOR_SUMMARIES
@@ -333,18 +331,15 @@ def _explain_verdict(base: Side, head: Side, review: Review, comparison: Compari
     # The files that were not reviewed come last, but Terraform may give a new server its cloud role.
     if sum(finding.rule not in ("unread", "source") for finding in review.findings) > 1:
         risky = {finding.file for finding in review.findings}
-        for file in review.unreviewed[:_MAX_UNREAD]:
-            if (
-                file.path in risky or file.path.endswith(".tf")
-            ) and file.patch.summary not in MINOR_SUMMARIES:
-                yield f"edits the unread {file.path} ({file.patch.summary})"
+        files = [file for file in review.unreviewed if file.path in risky or file.path.endswith(".tf")]
+        for file in [file for file in files if file.patch.summary not in MINOR_SUMMARIES][:_MAX_UNREAD]:
+            yield f"edits the unread {file.path} ({file.patch.summary})"
     if review.findings:
         return
     if places := dict.fromkeys(grant.text for grant in comparison.reused if grant.subject == CONVERSATIONS):
         yield f"more conversations {format_names(places)}, where those of another agent already went"
-    if started := _list_deployed(head, by_hand=False) & _list_deployed(base, by_hand=True) - _list_deployed(
-        base, by_hand=False
-    ):
+    was_loose = _list_deployed(base, by_hand=True) - _list_deployed(base, by_hand=False)
+    if started := was_loose & _list_deployed(head, by_hand=False):
         yield (
             f"Flux or Argo CD starts to deploy {format_names(sorted(started))}; this is no new risk,"
             " because the manifests in Git already counted as applied by hand"

@@ -67,7 +67,7 @@ _FIRST_KINDS: Final = (
 """The endings of the kinds that a reviewer looks for first."""
 
 
-_PROSE: Final = re.compile(r"(?i)(systemMessage|prompt|description|instructions)$")
+_PROSE: Final = re.compile(r"(?i)(systemMessage|prompt|description|instructions|\.md|\.txt)$")
 _WRAPPERS: Final = (
     "spec",
     "template",
@@ -166,7 +166,7 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
     old, new = ({path: side[path] for path in side if path[0] in kept} for side in (old, new))
     edits = _describe_edits(old, new)
     items += sorted(edits, key=lambda edit: not _NOTABLE.search(edit)) if edits[_MAX_ITEMS:] else edits
-    has_same_words = strip_comments(before).split() == strip_comments(after).split()
+    has_same_words = not items and _list_words(before) == _list_words(after)
     summary = _join_items(items) or (_REFORMATTED if has_same_words else _UNKNOWN)
     # The diff may go only if the summary has the end of each of its lines, which is the value.
     endings = [line[1:].split()[-1] for line in lines if line[0] in "+-" and line[1:].strip()]
@@ -177,6 +177,12 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
         and set(endings) <= words
     )
     return Patch("", kind, lines, summary=summary, is_summarized=is_complete)
+
+
+def _list_words(text: str) -> list[str]:
+    """Return a text's words without its comments. In a block scalar, a line with `#` is content."""
+    blocks = [match[0] for match in re.finditer(r"(?m)^( *)\S.*: [|>]-?(\n(\1 .*)?$)+", text)]
+    return " ".join([strip_comments(text), *blocks]).split()
 
 
 def _read_settings(text: str, redact: Redactor) -> _Settings:
@@ -233,8 +239,7 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
     alike: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for path in changed:
         gone, come = (
-            _format_values((Counter(first[path]) - Counter(second[path])).elements())
-            for first, second in ((old, new), (new, old))
+            _format_values(_subtract(first[path], second[path])) for first, second in ((old, new), (new, old))
         )
         if gone == come:  # The difference is hidden.
             alike["changes", ""].append(names[path])
@@ -255,6 +260,15 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
     return [
         " ".join(filter(None, [verb, format_list(found, 3), value])) for (verb, value), found in alike.items()
     ]
+
+
+def _subtract(values: Iterable[_Value], others: Iterable[_Value]) -> Iterator[_Value]:
+    """Yield the values that `others` lacks, in their order."""
+    unmatched = Counter(others)
+    for value in values:
+        unmatched[value] -= 1
+        if unmatched[value] < 0:
+            yield value
 
 
 def _list_own_blocks(settings: _Settings, others: _Settings) -> dict[_Path, _Settings]:
@@ -299,7 +313,7 @@ def _format_block(block: _Settings) -> str:
 
 
 def _format_values(values: Iterable[_Value]) -> str:
-    text = " ".join(dict.fromkeys(value.text for value in values)).strip()
+    text = " ".join(value.text for value in values if value.text)
     # The long actions of a Helm template would crowd out everything else.
     text = re.sub(r"\{\{[^{}]{60,}\}\}", "{{…}}", text)
     return text if len(text) <= _MAX_VALUE_CHARS else f"{text[:_MAX_VALUE_CHARS]}…"

@@ -37,10 +37,9 @@ _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
-_VARIABLE: Final = re.compile(
-    r"""variable +"(?P<name>[\w-]+)| *(?P<sensitive>sensitive *= *true)"""
-    r"""|[ -]*"?path"?: \S*/(?P<field>[\w.-]+)"""
-)
+_VARIABLE: Final = re.compile(r'(?m)^variable +"(?P<name>[\w-]+)".*(\n(?!\S).*)*')
+_OPERATION: Final = re.compile(r"(?m)^( *)- (op|path|value):.*(\n\1  .*)*")
+"""A Terraform variable, and an operation of a JSON patch. Any of their lines may name their value."""
 
 _LIST: Final = re.compile(r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(\[(?P<items>[^\[\]{]*)|#|$)""")
 _ITEM: Final = re.compile(r"""\s*(- +["']?|["'])(?P<value>[^\s"'{-](?:[^"':]|:(?=\S))*+)["']?,?( +#.*)?""")
@@ -78,30 +77,40 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
     """Hide the values that may be secret in lines of YAML, JSON, HCL or shell."""
     shown, variable, block_indent = [], "", None
     without_queries = [URL_QUERY_VALUE.sub(r"\1(not shown)", line) for line in redact_lines(lines)]
-    for previous, line, checked in zip(("", *lines), lines, _hide_items(without_queries), strict=False):
+    rows = zip(("", *lines), lines, _hide_items(without_queries), _name_blocks(lines), strict=False)
+    for previous, line, checked, block_name in rows:
         indent = len(line) - len(line.lstrip())
         if block_indent is not None and (indent > block_indent or not line.strip()):
             shown.append(REDACTED_LINE)
             continue
         block_indent, text = None, checked
         arn = _ARN.search(checked)
-        # A Terraform variable and a JSON patch also name their value on another line.
-        if named := _VARIABLE.match(line):
-            variable = "password" if named["sensitive"] else named["name"] or named["field"]
         for setting in _SETTING.finditer(checked):
             if arn and arn.start() <= setting.start() < arn.end():
                 continue
             name, value = setting["name"], setting["value"]
             # An environment variable or a Helm parameter has its name and its value in separate fields.
             variable = value if name == "name" else variable
-            if must_hide(
-                variable if name == "value" or (name == "default" and "=" in setting[0]) else name, value
-            ):
+            names = {"value": (variable, block_name), "default": (name, block_name)}.get(name, (name,))
+            if any(must_hide(candidate, value) for candidate in names):
                 block_indent = indent if value[0] in "|><" else None
                 text = f"{checked[: setting.start('value')]}(not shown)"
                 break
         shown.append(_hide_flag_value(previous, text))
     return shown
+
+
+def _name_blocks(lines: Sequence[str]) -> list[str]:
+    """Return, for each line, the name of the Terraform variable or patched field that it belongs to."""
+    text, names = "\n".join(lines), [""] * len(lines)
+    for block in (*_VARIABLE.finditer(text), *_OPERATION.finditer(text)):
+        field = re.search(r"path: \S*/([\w.-]+)", block[0])
+        name = block.groupdict().get("name") or (field[1] if field else "")
+        if re.search(r"sensitive *= *true", block[0]):
+            name = "password"
+        first, count = text.count("\n", 0, block.start()), block[0].count("\n") + 1
+        names[first : first + count] = [name] * count
+    return names
 
 
 def hide_plugin_values(value: Any, old: Any, key: str = "") -> Any:

@@ -11,12 +11,13 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
+from itertools import pairwise
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, MANIFEST_SUFFIXES
@@ -213,7 +214,7 @@ class Source:
         is_tried: Whether `build` has been called.
         is_built: Whether it succeeded.
         order: Its index among the sources of an Application. If several define an object, the last one wins.
-        overrides: Names the values and patches of a chart that the build lacks. They may restrict it.
+        overrides: A chart's values and patches that the build lacks, each with a name. They may restrict it.
         matters: Whether an agent may depend on this source. If not, its gaps are ignored.
     """
 
@@ -236,7 +237,7 @@ class Source:
         self.settings: list[Document] = []
         self.gaps: list[Gap] = []
         self.order = 0
-        self.overrides: list[str] = []
+        self.overrides: dict[str, str] = {}
         self.is_tried = self.is_built = self.matters = False
 
     @property
@@ -259,7 +260,7 @@ class Source:
         return []
 
     def replaces(self, _earlier: Source, /) -> bool:
-        """Return whether this is a more complete reading of an earlier source."""
+        """Return whether this is an earlier source, read again with fewer values missing."""
         return False
 
     def list_claimed(self) -> set[str]:
@@ -700,8 +701,9 @@ class KustomizeSource(Source):
             units.append("the build fails")
         if dropped.key == "helmcharts":
             # The chart is a source of its own, but kustomize would go on to edit its objects.
-            if "patch" in repr(edits):
-                self.overrides.append("kustomize's patches")
+            for key, patches in pairwise(edits):
+                if key in ("patches", "patchesstrategicmerge", "patchesjson6902"):
+                    self.overrides |= dict.fromkeys(digest_units(as_list(patches)), "a kustomize patch")
             if edits:
                 self._add_gap(
                     ("kustomize's edits to the objects of `helmCharts` are not built", _READ_THE_DIFF),
@@ -1006,9 +1008,8 @@ class HelmSource(Source):
             # A value that can only be a credential may be rotated.
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
             if not is_credential and (copies or not get_field(reference, "optional")):
-                self.overrides.append(
-                    f"the values in {get_field(reference, 'kind')} {get_field(reference, 'name')}"
-                )
+                name = f"the values in {get_field(reference, 'kind')} {get_field(reference, 'name')}"
+                self.overrides[f"{name} {get_field(reference, 'valuesKey')}"] = name
             unit = [reference, None if is_credential else secrets]
             self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit])
         installation = [release.name, release.namespace, release.post_renderers]
@@ -1041,7 +1042,7 @@ class HelmSource(Source):
             return
         self.is_built = True
         if self.parent and is_kustomization(self.path):
-            self.overrides += self.parent.overrides
+            self.overrides |= self.parent.overrides
         for dependency, problem in self._build.missing:
             # Only the values that reach the missing subchart, or that enable it, can change what it deploys.
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]

@@ -586,11 +586,12 @@ def _without_other_applications(value: object, deployed: Sequence[str], key: str
     if isinstance(value, dict):
         return {name: _without_other_applications(item, deployed, name) for name, item in value.items()}
     if key == "directories" and isinstance(value, list):
-        return [
-            item
-            for item in value
-            if _names_kagent(item) or fnmatch.filter(deployed, str(get_field(item, "path")))
-        ]
+        related = []
+        for item in value:
+            pattern = re.sub(r"\{\{.*?\}\}", "*", str(get_field(item, "path")))
+            if _names_kagent(item) or fnmatch.filter(deployed, pattern):
+                related.append(item)
+        return related
     if isinstance(value, list):
         own = [item for item in value if key == "elements" and _names_kagent(item)]
         return own or [_without_other_applications(item, deployed) for item in value]
