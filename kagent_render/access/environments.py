@@ -96,16 +96,13 @@ class _Stack:
         """Whether nothing in the repository builds or deploys its files."""
         return all(source.is_plain for source in self.sources)
 
-    @property
-    def has_agents(self) -> bool:
-        """Whether it defines agents or installs kagent, and does not only add to a stack that does."""
-        return any(is_agent(document) or is_installation(document) for document in self.objects.values())
-
     def excludes(self, other: _Stack) -> bool:
         """Return whether two stacks are for different clusters."""
-        # A name and a URL may stand for one cluster. Only Argo CD's Secrets say so.
-        places = {self.destination, other.destination} - {""}
-        if len(places) == 2 and (_OWN_CLUSTER in places or len({"://" in place for place in places}) == 1):
+        if (
+            self.destination
+            and other.destination
+            and not _is_same_cluster(self.destination, other.destination)
+        ):
             return True
         # A cluster has only one Kustomization or Application of a name, such as `flux-system`.
         if self.deployers & other.deployers:
@@ -114,14 +111,18 @@ class _Stack:
             return False
         # Overlays share most of their objects. Sharing a few, such as one model, is only an override.
         mine, theirs = {name[:3] for name in self.objects}, {name[:3] for name in other.objects}
-        are_peers = not (self.is_loose or other.is_loose) and self.has_agents == other.has_agents
-        size = min(len(mine), len(theirs)) if are_peers else max(len(mine), len(theirs))
+        size = max(len(mine), len(theirs)) if self.is_loose or other.is_loose else min(len(mine), len(theirs))
         return 2 * len(mine & theirs) > size
 
     def measure_distance(self, other: _Stack) -> tuple[int, int, str]:
         """Sort first the stacks that are named alike, as `agents/prod` and `tools/prod` are."""
         mine, theirs = split_words(self.name), split_words(other.name)
         return -len(mine & theirs), len(mine ^ theirs), other.name
+
+
+def _is_same_cluster(first: str, second: str) -> bool:
+    """Compare destinations. Only Argo CD's Secrets map names to URLs, but `prod` is `https://prod.*`."""
+    return first == second or f"://{first}." in second or f"://{second}." in first
 
 
 def find_environments(inventory: Inventory, find_project: Callable[[Source], str]) -> list[Environment]:
@@ -188,8 +189,7 @@ def _list_stacks(
     stacks: dict[tuple[str, bool], _Stack] = {}
     loose = [found for source in inventory.sources if source.is_plain for found in source.objects]
     directories = _find_forks(relevant.intersection(loose))
-    # If each cluster runs its own Argo CD, each has a directory of Applications, mostly with the same names.
-    argo_directories = _find_forks(found for found in loose if found.ref.kind == "Application")
+    argo_directories = _find_argo_clusters([found for found in loose if found.ref.kind == "Application"])
     for source in inventory.sources:
         outermost = _find_root(source)
         root, destination = _name_root(outermost, find_project), read_destination(source)
@@ -215,6 +215,22 @@ def _list_stacks(
         if stack.is_loose:
             stack.assumed.update(stack.objects.pop(name) for name in built & stack.objects.keys())
     return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
+
+
+def _find_argo_clusters(applications: Sequence[Document]) -> set[str]:
+    """Return directories such as `clusters/dev` and `clusters/prod`, for clusters that each run Argo CD.
+
+    They have one parent, and share at least half of their Applications' names.
+    """
+    names = {}
+    for directory in filter(posixpath.dirname, _find_forks(applications)):
+        names[directory] = {found.ref.name for found in applications if is_within(found.path, directory)}
+    clusters = set()
+    for first, second in permutations(names, 2):
+        are_alike = 2 * len(names[first] & names[second]) >= max(len(names[first]), len(names[second]))
+        if are_alike and posixpath.dirname(first) == posixpath.dirname(second):
+            clusters.add(first)
+    return clusters
 
 
 def _find_forks(documents: Iterable[Document]) -> set[str]:
@@ -324,12 +340,15 @@ def _find_sibling_users(root: Source, inventory: Inventory) -> list[Source]:
         return []
     parent, users = PurePosixPath(root.path).parent.parent, list[Source]()
     own = {_name(document)[:3] for document in root.objects}
+    agent_files = {
+        found.path for found in root.objects if is_primary(found) or found.ref.kind == "HelmRelease"
+    }
     for source in inventory.sources if parent.name else ():
         if not isinstance(source, KustomizeSource) or not source.definition:
             continue
-        # With the same files or objects as a deployed build, it is the overlay of another cluster.
+        # If it has a deployed build's agents or most of its objects, it is the overlay of another cluster.
         shared = own.intersection(_name(document)[:3] for document in source.objects)
-        if 2 * len(shared) > len(own) or not root.candidate.plan.resources.isdisjoint(source.inputs):
+        if 2 * len(shared) > len(own) or not agent_files.isdisjoint(source.inputs):
             return []
         bases = source.candidate.plan.rewritten.keys() - {source.candidate.plan.path}
         if any(PurePosixPath(path).parent.parent == parent for path in bases):
@@ -371,7 +390,7 @@ def _list_applied(source: Source, stack: _Stack) -> list[Document]:
 def _find_strays(environment: Environment) -> Iterator[Document]:
     """Yield the objects that nothing deploys, although Flux or Argo CD deploys what they belong to.
 
-    Otherwise an example in `docs/` would excuse the same binding or route, or stand in for a model.
+    Otherwise an example in `docs/` would excuse the same binding in production, or stand in for a model.
     """
     for document, source in environment.sources.items():
         if source.definition is None:
@@ -379,11 +398,6 @@ def _find_strays(environment: Environment) -> Iterator[Document]:
         ref, related = document.ref, []
         if ref.kind == "ServiceAccount":
             related = environment.graph.find(ref.kind, ref.namespace, ref.name or "")
-        # A chart's routes are often applied by hand, unless Flux or Argo CD reads this repository too.
-        if ref.kind == "Service" and any(
-            isinstance(outer, KustomizeSource) and outer.definition for outer in source.chain
-        ):
-            related = environment.graph.find_mentions(ref.kind, ref.namespace, ref.name or "")
         for reference in list_references(document) if is_agent(document) else ():
             related += environment.graph.find(*reference[:3]) if reference.kind == "ModelConfig" else ()
         for other in related:

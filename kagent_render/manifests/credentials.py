@@ -56,7 +56,7 @@ _SENSITIVE_NAME: Final = re.compile(
 )
 _PASSWORD_FIELD: Final = re.compile(
     r"(?i)(key|token|secret|pass|pwd|credentials?|auth|authorization|cookie|salt|dsn|webhook(_?url)?)$"
-    r"|_pat$|passw|passphrase|(api_?keys|(^|api|auth|access)_?tokens)$"
+    r"|_pat$|otlp\w*_headers$|passw|passphrase|(api_?keys|(^|api|auth|access)_?tokens)$"
 )
 _NAMING_FIELD: Final = re.compile(
     r"^(key|name|secretKey)$|(apiKey|existing|Pull|Cert)Secret(Key)?$|[a-z](Name|Ref|File)$|_(NAME|FILE)$"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -21,6 +21,7 @@ from kagent_render.review.changes import ChangeKind
 from kagent_render.review.model import Review
 from kagent_render.review.sides import Side
 from kagent_render.review.summary import MINOR_SUMMARIES, format_objects, yaml_diff
+from kagent_render.review.textdiff import redact_settings
 from kagent_render.review.unreviewed import diff_file
 from kagent_render.review.wording import tool_name
 from kagent_render.sources.inventory import has_changed
@@ -34,6 +35,10 @@ _ACCESS_KIND: Final = re.compile(
     r".*(Binding|Secret|Route|Backend|Grant)|Ingress|Pod|Deployment|HelmRelease|Application"
 )
 """Matches the kinds that a reviewer wants to hear of even before an agent uses them."""
+_PLAIN_LINE: Final = re.compile(
+    r"[ -]*([\w./-]+:( (true|false|\d{1,5}|\|-?))?"
+    r"|(default|type|provider|model|tag|cpu|memory|name|\w+(Name|Override)): \S+)?"
+)
 _KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
 _MAX_UNREAD: Final = 2
 _MAX_ERROR_CHARS: Final = 160
@@ -51,7 +56,7 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     # Findings and upgrades push the edit itself out of sight. Any other review starts with it anyway.
     if review.findings or causes:
         causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
-    causes += [*_describe_switches(base, head, review), *_describe_releases(base, head, review)]
+    causes += [*_describe_switches(base, head, review), *_describe_releases(base, head)]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
     if files and not edited and not causes:
         causes += [*_describe_kustomizations(base, head), *_describe_dependencies(review)][:2]
@@ -233,10 +238,12 @@ def _describe_switches(base: Side, head: Side, review: Review) -> Iterator[str]:
     paths: defaultdict[str, list[str]] = defaultdict(list)
     for path, is_left_out in (before | after).items():
         if before.get(path, is_left_out) != is_left_out:
-            paths["stops deploying {}" if is_left_out else "starts deploying {}"].append(path)
+            paths[
+                "{} is now left out of the kustomizations" if is_left_out else "{} now counts as deployed"
+            ].append(path)
         elif is_left_out and (path in unreviewed or has_changed(base.inventory, head.inventory, path)):
             paths[
-                "no kustomization deploys {}" if path in after else "removes {}, which was not deployed"
+                "no kustomization lists {}" if path in after else "removes {}, which no kustomization listed"
             ].append(path)
     for sentence, found in paths.items():
         yield sentence.format(format_list(found, 1))
@@ -303,27 +310,38 @@ def _describe_bystanders(
         yield f"adds {format_objects(names)}, on no known agent's path"
 
 
-def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
-    """Quote the edit of a downloaded chart's values, since all other lines describe only its output."""
-    ignored: set[str] = set()
-    for source in base.inventory.sources:
-        ignored.update(source.list_ignored_switches() if isinstance(source, HelmSource) else ())
-    for source in head.inventory.sources:
-        if not (isinstance(source, HelmSource) and source.label in head.charts and source.is_built):
-            continue
-        version = head.charts[source.label].version
-        for path in sorted({source.path, *source.inputs} - {file.path for file in review.unreviewed}):
-            patch = diff_file(base, head, path)
-            new_lines = [line for line in patch.lines if line.startswith("+")]
-            is_only_version = bool(version and new_lines) and all(version in line for line in new_lines)
-            if (
-                patch.kind is ChangeKind.CHANGED
-                and patch.summary not in MINOR_SUMMARIES
-                and not is_only_version
-            ):
-                yield f"edits {path} ({patch.summary})"
-        if switches := [name for name in source.list_ignored_switches() if name not in ignored]:
-            yield f"this chart ignores {format_list(switches, 1)}, so those agents are on"
+def _describe_releases(base: Side, head: Side) -> Iterator[str]:
+    """Name the edited values of a downloaded chart, since all other lines describe only its output."""
+    earlier = {(old.place[0], old.path, old.release.chart_name): old for old in _list_built_charts(base)}
+    for source in _list_built_charts(head):
+        ignored = source.list_ignored_switches()
+        if old := earlier.get((source.place[0], source.path, source.release.chart_name)):
+            ignored = [name for name in ignored if name not in old.list_ignored_switches()]
+            summary = yaml_diff(_read_release(old), _read_release(source), _hide_values).summary
+            if summary not in MINOR_SUMMARIES:
+                yield f"edits the values of {source.release.name} ({summary})"
+        if ignored:
+            yield f"this chart ignores {format_list(ignored, 1)}, so those agents are on"
+
+
+def _list_built_charts(side: Side) -> Iterator[HelmSource]:
+    for source in side.inventory.sources:
+        if isinstance(source, HelmSource) and source.is_remote and source.is_built and source.matters:
+            yield source
+
+
+def _read_release(source: HelmSource) -> object:
+    layers = [layer for layer in source.layers if layer and isinstance(layer, dict)]
+    return [{"releaseName": source.release.name}, *layers]
+
+
+def _hide_values(lines: Sequence[str]) -> list[str]:
+    """Hide all but switches and a few names. A chart may put any other value into a Secret."""
+    shown = []
+    for line in redact_settings(lines):
+        key = re.match(r"[ -]*[\w./-]+: ", line)
+        shown.append(line if _PLAIN_LINE.fullmatch(line) else f"{key[0] if key else ''}(not shown)")
+    return shown
 
 
 def _explain_verdict(base: Side, head: Side, review: Review, comparison: Comparison) -> Iterator[str]:

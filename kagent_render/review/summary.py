@@ -133,13 +133,13 @@ class _Dumper(yaml.SafeDumper):
         return True
 
 
-def yaml_diff(old: Any, new: Any) -> Patch:
+def yaml_diff(old: Any, new: Any, redact: Redactor = redact_settings) -> Patch:
     """Return a unified diff of two values as YAML, with credentials redacted. None is an absent object."""
     texts = [
         yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=10**6) if value else ""
         for value in (old, new)
     ]
-    return diff_settings(texts[0], texts[1])
+    return diff_settings(texts[0], texts[1], redact)
 
 
 def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -> Patch:
@@ -227,7 +227,10 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
             parents.append((start, value))
             yield [*keys, value], _Value("", "")
         else:
-            yield [*keys, key] if key else keys, _Value(value, line.strip() if line != redacted else "")
+            yield (
+                [*keys, key] if key else keys,
+                _Value("" if value == "(not shown)" else value, line.strip() if line != redacted else ""),
+            )
 
 
 def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
@@ -302,7 +305,7 @@ def _format_block(block: _Settings) -> str:
     """Return a single value, or the most notable settings of a block in parentheses."""
     entries = []
     for keys, values in block.items():
-        if text := _format_values(values):
+        if (text := _format_values(values)) or (keys and values[0].secret):
             entries.append((_join_keys(keys, 2), text))
     # The items of a list may have nothing but their names.
     entries = entries or [("", keys[-1]) for keys in block if keys]

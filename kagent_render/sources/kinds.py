@@ -51,10 +51,12 @@ from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
 from kagent_render.sources.units import (
     CREDENTIAL_KEY,
     digest_units,
+    keep_items,
     normalize,
     read_set_flag,
     read_switches,
     split_values,
+    without_tuning,
 )
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
@@ -824,6 +826,11 @@ class HelmSource(Source):
         ]
         return [parse_values(text) for text in texts]
 
+    @property
+    def layers(self) -> list[object]:
+        """All of its values, including those in flags. Later layers win. They may hold credentials."""
+        return [*self._values, *map(read_set_flag, self.release.flags)]
+
     @cached_property
     def _text(self) -> bytes:
         release = self.release
@@ -849,7 +856,7 @@ class HelmSource(Source):
     def list_ignored_switches(self) -> list[str]:
         """Return the values that should turn off an agent of kagent's chart, but that it ignores."""
         agents = {document.ref.name for document in self.objects if is_agent(document)}
-        states = read_switches([*self._values, *map(read_set_flag, self.release.flags)])
+        states = read_switches(self.layers)
         return [name for name, state in states.items() if state is False and name.split(".")[-2] in agents]
 
     def list_claimed(self) -> set[str]:
@@ -896,7 +903,7 @@ class HelmSource(Source):
             return True
         if isinstance(self.release.chart, RemoteChart):
             is_listed = self.definition is None
-            return is_listed or self._deploys_agents or self._routes_to_path(needs)
+            return is_listed or self._deploys_agents or bool(self._list_routed_services(needs))
         return self._mentions_kagent or self._hides_target(needs.targets)
 
     @cached_property
@@ -912,16 +919,16 @@ class HelmSource(Source):
     @cached_property
     def _upstreams(self) -> set[Reference]:
         is_proxy = bool(PROXY.search(f"{self.release.name} {self.release.chart_name}"))
-        values = [*self._values, *map(read_set_flag, self.release.flags)]
-        return set(list_upstreams(values, self.release.namespace, is_proxy=is_proxy))
+        return set(list_upstreams(self.layers, self.release.namespace, is_proxy=is_proxy))
 
-    def _routes_to_path(self, needs: Needs) -> bool:
-        """Return whether the values send requests to kagent or a tool server, as those of a tunnel can."""
+    def _list_routed_services(self, needs: Needs) -> list[str]:
+        """Name the Services of kagent and of tool servers to which the values send requests."""
+        names = []
         for service in self._upstreams:
             is_reached = not needs.reached.isdisjoint(self.context.graph.find(*service[:3]))
             if is_reached or service.name.endswith(("kagent-ui", "kagent-controller", "kagent-tools")):
-                return True
-        return False
+                names.append(service.name)
+        return names
 
     def _hides_target(self, targets: set[str]) -> bool:
         """Return whether a local chart failed to build, and may give a role to an account on a path."""
@@ -974,14 +981,16 @@ class HelmSource(Source):
         names = [self.release.chart_name, *(dependency.get("name") for dependency, _ in self._build.missing)]
         if (
             self._deploys_agents
-            or self._routes_to_path(needs)
             or self._hides_target(needs.targets)
             or not needs.reached.isdisjoint(self.objects)
             or any(_names_agents(str(name)) for name in names)
             or any(self.may_name(name) for _, name in self.context.graph.dead_ends)
         ):
             return self.gaps
-        return [replace(gap, grants=frozenset()) for gap in self.gaps]
+        # Of a tunnel, only the routes to the path count, and not its version or its other hosts.
+        services = self._list_routed_services(needs)
+        units = [[keep_items(without_tuning(layer), services) for layer in self.layers]] if services else []
+        return [replace(gap, grants=digest_units(units)) for gap in self.gaps]
 
     def guess_secrets(self, graph: ObjectGraph, /) -> Iterator[Document]:
         """See `Source`."""
@@ -1007,7 +1016,8 @@ class HelmSource(Source):
             )
             # A value that can only be a credential may be rotated.
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
-            if not is_credential and (copies or not get_field(reference, "optional")):
+            is_tuning = not without_tuning(read_set_flag(f"--set={get_field(reference, 'targetPath')}=x"))
+            if not (is_credential or is_tuning) and (copies or not get_field(reference, "optional")):
                 name = f"the values in {get_field(reference, 'kind')} {get_field(reference, 'name')}"
                 self.overrides[f"{name} {get_field(reference, 'valuesKey')}"] = name
             unit = [reference, None if is_credential else secrets]
@@ -1035,7 +1045,7 @@ class HelmSource(Source):
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
                 split_values(
-                    [*self._values, *map(read_set_flag, release.flags)],
+                    self.layers,
                     [chart, installation, None if is_complete else specs],
                 ),
             )

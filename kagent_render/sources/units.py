@@ -162,6 +162,17 @@ def without_tuning(values: object, switches: Sequence[str] = (), path: str = "")
     return kept
 
 
+def keep_items(values: object, names: Sequence[str]) -> object:
+    """Return Helm values in which each list of routes has only those that mention one of `names`."""
+    if isinstance(values, dict):
+        return {key: keep_items(value, names) for key, value in values.items()}
+    # A list of strings is a command line, whose other arguments may turn off a login.
+    if isinstance(values, list) and all(isinstance(item, dict) and "value" not in item for item in values):
+        own = [item for item in values if any(name in text for text in walk_strings(item) for name in names)]
+        return [keep_items(item, names) for item in own or values]
+    return values
+
+
 def _is_tuning_variable(item: object) -> bool:
     return bool(_TUNING.fullmatch(f"env.{get_field(item, 'name')}") and get_field(item, "value"))
 

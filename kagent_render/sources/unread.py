@@ -508,7 +508,13 @@ class UnreadFinder:
             is_related = any(
                 _names_kagent(pattern) or fnmatch.filter(deployed, pattern) for pattern in patterns
             )
-            deployed += filter(None, self._directories)
+            # If the template names the agents' own files, each directory stands for a cluster.
+            template = replace(document, value={"spec": get_field(body, "spec", "template")})
+            is_per_cluster = any(
+                _names_kagent(pattern) or fnmatch.filter(deployed, pattern)
+                for pattern in _list_path_patterns(template)
+            )
+            deployed = [] if is_per_cluster else [*deployed, *filter(None, self._directories)]
             units = [_without_other_applications(body, deployed)] if is_related else []
             units += [self._read(path) for path in files if is_related or _names_kagent(path)]
         elif ref.kind == "ResourceSet":
@@ -582,10 +588,10 @@ def _names_kagent(value: object) -> bool:
 
 
 def _without_other_applications(value: object, deployed: Sequence[str], key: str = "") -> object:
-    """Keep only an ApplicationSet's entries for kagent, and for the `deployed` directories of agents."""
+    """Keep only an ApplicationSet's entries for kagent, and for the `deployed` directories if any."""
     if isinstance(value, dict):
         return {name: _without_other_applications(item, deployed, name) for name, item in value.items()}
-    if key == "directories" and isinstance(value, list):
+    if key == "directories" and deployed and isinstance(value, list):
         related = []
         for item in value:
             pattern = re.sub(r"\{\{.*?\}\}", "*", str(get_field(item, "path")))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.access.objects import ADMIN, Json, agent, binding, manifest, workload
+from tests.access.objects import ADMIN, Json, agent, binding, manifest
 from tests.access.scenarios import (
     BASE,
     FLEET,
@@ -79,9 +79,9 @@ def inflated(**fields: object) -> Json:
     return {"app/kustomization.yaml": {"helmCharts": charts, **fields}}
 
 
-def directories(*paths: str) -> Json:
+def directories(*paths: str, source: str = "{{path}}") -> Json:
     generators = [{"git": {"directories": [{"path": path} for path in paths]}}]
-    template = {"spec": {"source": FLEET | {"path": "{{path}}"}}}
+    template = {"spec": {"source": FLEET | {"path": source}}}
     return custom(
         "ApplicationSet", "argocd/all", "argoproj.io/v1alpha1", generators=generators, template=template
     )
@@ -154,11 +154,6 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         DEV | base("dev", BASE | files(roles=ADMIN)) | base("prod", BASE) | picks("dev"),
         under("base/prod", files(roles=ADMIN)),
     ),
-    "example of a route deployed": (
-        "exposure",
-        DEV | in_dev(BASE | files(ui=workload("kagent/kagent-ui"))) | under("docs", route()),
-        in_dev(route()),
-    ),
     "tunnel's chart": (
         "unread",
         BASE | downloaded("tunnel"),
@@ -188,15 +183,34 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         | argo(source=FLEET | {"path": "roles"}, destination={"server": "https://prod.example.com"}),
         MORE_ROLES,
     ),
-    "small Application that repeats the account": (
+    "promotion from a named cluster to one with a URL": (
         "ability",
-        in_dev(BASE)
-        | ROLES_APP
+        environments(dev=VIEW, prod=VIEW)
+        | MORE_ROLES
         | files(
-            team=argo_application("team", "envs/dev"),
-            roles__account=[manifest("ServiceAccount", "ops/tools"), VIEW],
-        ),
-        MORE_ROLES,
+            team=argo_application("team", "envs/dev", "dev"), more=argo_application("roles", "roles", "dev")
+        )
+        | argo(source=FLEET | {"path": "envs/prod"}, destination={"server": "https://prod.example.com"}),
+        environments(prod=ADMIN),
+    ),
+    "promotion beside an example of an Application": (
+        "ability",
+        environments(dev=ADMIN, prod=VIEW)
+        | under("roles", NOTES)
+        | under("argo/apps", ROLES_APP)
+        | under("argo/examples", ROLES_APP)
+        | files(argo__apps__teams=[argo_application(name, f"envs/{name}") for name in ("dev", "prod")]),
+        environments(prod=ADMIN),
+    ),
+    "cluster's directory in an ApplicationSet": (
+        "unread",
+        in_dev(BASE) | directories("clusters/a", source="envs/dev"),
+        directories("clusters/a", "clusters/b", source="envs/dev"),
+    ),
+    "login proxy's chart opened": (
+        "unread",
+        BASE | downloaded("proxy", args=[f"--upstream={UI_URL}"]),
+        downloaded("proxy", args=[f"--upstream={UI_URL}", "--skip-auth"]),
     ),
     "override in a later source deleted": (
         "ability",
@@ -215,6 +229,10 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
 
 ROUTINE: dict[str, Scenario] = {
     "base turned off": (DEV | base("web", NOTES) | base("team", BASE) | picks("web", "team"), picks("web")),
+    "tunnel's other host": (
+        BASE | downloaded("tunnel", ingress=[{"service": UI_URL}]),
+        downloaded("tunnel", ingress=[{"service": UI_URL}, {"service": "http://blog.web"}]),
+    ),
     "dashboard's link": (BASE | downloaded("home"), downloaded("home", links=[{"href": UI_URL}])),
     "API key no longer taken from a Secret": (
         chart("view") | installed(SETTINGS | {"kind": "Secret", "targetPath": "apiKey"}),

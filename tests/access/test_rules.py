@@ -179,7 +179,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             kustomization(),
             {"kustomization.yaml": {"resources": ["model.yaml"]}},
-            "stops deploying agent.yaml",
+            "agent.yaml is now left out",
         ),
         (
             {},

@@ -30,6 +30,12 @@ from tests.servers import ScriptedServer, serving
 
 pytestmark = pytest.mark.oracle
 
+ROUTE = """\
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: edge}
+spec: {hostnames: [chat.example.com], rules: [backendRefs: [name: {{ .Values.service }}]]}
+"""
 SERVER = """\
 apiVersion: v1
 kind: Service
@@ -62,6 +68,9 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     chart = {"apiVersion": "v2", "name": "orders", "version": "1.0.0"}
     package(directory, {"orders/Chart.yaml": chart, "orders/templates/server.yaml": SERVER})
     package(directory, {**chart_files("model", "0.1.0"), "model/templates/model.yaml": MODEL})
+    renamed = {"bundle/templates/agent.yaml": AGENT.replace("name: janitor", "name: k8s-agent")}
+    package(directory, chart_files("bundle", "0.2.0") | renamed)
+    package(directory, {"edge/Chart.yaml": chart | {"name": "edge"}, "edge/templates/route.yaml": ROUTE})
     helm("repo", "index", ".", cwd=directory)
     return directory
 
@@ -103,6 +112,27 @@ def test_review_names_an_upgrade(bare: Repository, server: ScriptedServer) -> No
     bare.write(with_flux(server.url, "1.0.0", {}))
     gate(bare, with_flux(server.url, "1.1.0", {}))
     assert "kagent 1.0.0 → 1.1.0" in run("diff", cwd=bare.path).out
+
+
+def test_review_names_edited_values_but_shows_only_switches(bare: Repository, server: ScriptedServer) -> None:
+    bare.write(with_flux(server.url, "1.0.0", {"janitor": False}))
+    gate(bare, with_flux(server.url, "1.0.0", {"janitor": True, "bindPW": "tulip", "peers": ["tulip"]}))
+    text = run("diff", cwd=bare.path).out
+    assert ("janitor false → true" in text, "bindPW" in text, "tulip" in text) == (True, True, False)
+
+
+def test_review_names_a_switch_that_the_chart_ignores(bare: Repository, server: ScriptedServer) -> None:
+    bare.write(with_flux(server.url, "0.2.0", {}))
+    gate(bare, with_flux(server.url, "0.2.0", {"agents": {"k8s-agent": {"enabled": False}}}))
+    assert "ignores agents.k8s-agent.enabled" in run("diff", cwd=bare.path).out
+
+
+def test_chart_that_routes_to_kagent_is_built(bare: Repository, server: ScriptedServer) -> None:
+    bare.write(
+        with_flux(server.url, "1.0.0", {}) | with_flux(server.url, "1.0.0", {"service": "blog"}, "edge")
+    )
+    result = gate(bare, with_flux(server.url, "1.0.0", {"service": "kagent-ui"}, "edge"))
+    assert [finding["rule"] for finding in result.json["findings"]] == ["exposure"]
 
 
 def test_chart_from_a_registry(bare: Repository, packages: Path, tmp_path: Path) -> None:

@@ -29,6 +29,7 @@ def test_short_diff_is_replaced(old: str, new: str, text: str) -> None:
         ("args:\n- one\n- two", "args:\n- two\n- one"),
         ("a: 1", "a: " + "long " * 30),
         ("password: tulip", "password: tulips"),
+        ("", "OTEL_EXPORTER_OTLP_HEADERS: x-team=tulip"),
         ("", "- op: add\n  path: /spec/password\n  value: tulip"),
         ("", 'variable "api_key" {\n  default = "tulip"\n}'),
         ("", 'variable "word" {\n  default = "tulip"\n  sensitive = true\n}'),
