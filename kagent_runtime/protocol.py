@@ -172,6 +172,8 @@ def is_final(event: a2a_pb2.StreamResponse) -> bool:
 
 def is_waiting(event: a2a_pb2.StreamResponse) -> bool:
     """Return whether the event pauses its task until the user answers."""
+    if event.HasField("artifact_update"):  # Most events are text, and reading an unset field allocates it.
+        return False
     return (event.task.status.state or event.status_update.status.state) in WAITING_STATES
 
 

@@ -267,7 +267,8 @@ class TaskReader:
             async with asyncio.timeout(None) as timeout:
                 forwarding = asyncio.create_task(self._forward_stop(connection.client, timeout))
                 try:
-                    return await self._resume_or_send(connection.client)
+                    # Without its own asyncio task, each event would resume all the calling coroutines too.
+                    return await asyncio.create_task(self._resume_or_send(connection.client))
                 except _InvalidOutputError as error:
                     with suppress(AioRpcError):
                         await connection.client.cancel(self._task.id)

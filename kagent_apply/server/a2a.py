@@ -6,7 +6,7 @@ import asyncio
 import hashlib
 import json
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -124,8 +124,8 @@ class A2AHandlers:
             await call.incoming.write(
                 a2a.StreamResponse(task=apply_history_length(first.task, request.configuration))
             )
-            async for event in events:
-                await call.incoming.write(event)
+            # Without its own asyncio task, each event would resume all the calling coroutines too.
+            await asyncio.create_task(_write_events(events, call.incoming))
 
     async def subscribe(self, request: a2a.SubscribeToTaskRequest, call: RpcContext) -> None:
         """Stream an open task's current state, followed by its new events.
@@ -227,6 +227,11 @@ class A2AHandlers:
 
     async def _authorize_task(self, call: RpcContext, tenant: str, task_id: str, verb: Verb) -> Instance:
         return await self.access.authorize(call, _read_address(call, tenant), verb, task_id=task_id)
+
+
+async def _write_events(events: AsyncIterator[a2a.StreamResponse], incoming: Incoming) -> None:
+    async for event in events:
+        await incoming.write(event)
 
 
 def _read_address(call: RpcContext, tenant: str) -> InstanceName | AgentAddress:

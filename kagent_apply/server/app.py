@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from kagent_apply.backends.backend import Endpoint
+from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.components import Components, open_components
@@ -52,6 +54,7 @@ def serve(
         raise SettingsError(problems)
     settings = select_project(settings)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
+    run_on_loop(_use_batch_scheduling())
     with open_components(settings, directory, preview, mcp_servers) as components:
         listener = build_server(components.dependencies, settings)
         server = RunningServer(settings, listener, components)
@@ -63,6 +66,17 @@ def serve(
             yield server
         finally:
             server.drain()
+
+
+async def _use_batch_scheduling() -> None:
+    """Put the event loop's thread, and all that it starts later, under Linux's SCHED_BATCH. See sched(7).
+
+    Each streamed event passes through several threads. On busy cores, a woken thread would preempt the one
+    that woke it, for one event at a time. With this policy it waits, and then handles many.
+    """
+    with suppress(OSError):  # A sandbox may refuse these calls, which costs only speed.
+        if sys.platform == "linux" and os.sched_getscheduler(0) == os.SCHED_OTHER:
+            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 class RunningServer:

@@ -206,8 +206,8 @@ class GrpcListener:
                 await _write(context, next(servicer.ServerReflectionInfo([request], None)))
 
 
-async def _write(context: Any, message: Message) -> None:
-    await _send(context.write(message))
+def _write(context: Any, message: Message) -> Awaitable[None]:
+    return _send(context.write(message))
 
 
 async def _send(operation: Awaitable[None]) -> None:

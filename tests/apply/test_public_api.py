@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import signal
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import grpc
 import pytest
@@ -14,6 +17,7 @@ import kagent_apply
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError
+from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.app import serve
 from kagent_apply.server.errors import RpcFailure, rich_status
@@ -43,6 +47,26 @@ def test_instance_survives_restart(tmp_path: Path) -> None:
             client.get("agent-team", instance.id)
         assert (caught.value.code, caught.value.reason) == ("NOT_FOUND", "INSTANCE_NOT_FOUND")
         assert server.drain()
+
+
+@pytest.mark.skipif(
+    sys.platform != "linux" or os.sched_getscheduler(0) != os.SCHED_OTHER,
+    reason="needs Linux's default scheduling policy",
+)
+def test_batch_scheduling_is_optional_and_spares_the_caller(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def read_policy() -> int:
+        return os.sched_getscheduler(0)
+
+    repository = commit(tmp_path / "repository", V1_EXAMPLE)
+    settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=tmp_path / "state")
+    with serve(settings):
+        assert (run_on_loop(read_policy()), os.sched_getscheduler(0)) == (os.SCHED_BATCH, os.SCHED_OTHER)
+
+    monkeypatch.setattr(os, "sched_getscheduler", Mock(side_effect=PermissionError))
+    with serve(settings) as server, Client(server.address) as client:
+        assert not client.list_instances("agent-team").agent_instances
 
 
 def test_serve_rejects_insecure_settings(tmp_path: Path) -> None:
