@@ -38,7 +38,10 @@ def compare_abilities(profiles: Iterable[Profile], comparison: Comparison) -> li
     changes: list[Change] = []
     for new in profiles:
         old, findings = comparison.earlier[new], comparison.by_profile[new]
-        # A leftover copy of an agent has not lost what the deployed one has.
+        # A namesake, or a leftover copy of an agent, has not lost what the other one has.
+        old = [
+            copy for copy in old if copy.document and new.document and copy.document.path == new.document.path
+        ] or old
         if new.document in new.environment.assumed:
             old = [copy for copy in old if copy.document in copy.environment.assumed] or old
         changes += _compare_tools(old, new, has_finding=any(found.rule == "ability" for found in findings))
@@ -58,7 +61,16 @@ def compare_controller_roles(base: Side, head: Side) -> list[Change]:
                 accounts.append(
                     Accounts(access.environment).find((controller.ref.namespace or "", name), Step(""))
                 )
+    # A release that is turned off loses its namespace, and so seems to use an unknown account.
+    if _runs_controller(base) and not _runs_controller(head):
+        return []
     return list(_compare_permissions(*versions))
+
+
+def _runs_controller(side: Side) -> bool:
+    return any(
+        not access.environment.assumed.issuperset(access.installation.controllers) for access in side.access
+    )
 
 
 def _gain(topic: Topic, name: str, detail: str) -> Change:

@@ -50,6 +50,11 @@ class Block:
     lines: Sequence[Line]
 
     @property
+    def is_internal(self) -> bool:
+        """Whether it only edits existing objects of kagent's installation."""
+        return self.title == INSTALLATION and all(line.mark == "~" for line in self.lines)
+
+    @property
     def rank(self) -> tuple[bool, ...]:
         """Sorts first the blocks that a reviewer must not miss."""
         marks, effects = {line.mark for line in self.lines}, {line.effect for line in self.lines}
@@ -114,7 +119,8 @@ def build_blocks(review: Review) -> list[Block]:
         blocks.append(
             Block("Used by no known agent", [Line(SIGNS[kind], text) for kind, text in review.unused])
         )
-    blocks.sort(key=lambda block: block.rank)
+    # Once the edit is named, what it does to agents matters more than the controller's settings.
+    blocks.sort(key=lambda block: (bool(review.causes) and block.is_internal, block.rank))
     findings, paths = _describe_findings(review)
     # The agents' other lines may continue their findings.
     if findings.lines and blocks and findings.title == blocks[0].title.removesuffix(", a new agent"):

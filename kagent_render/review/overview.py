@@ -32,12 +32,12 @@ from kagent_render.sources.routes import find_addresses, pod_template
 
 _MODELS_AND_SERVERS: Final = ("ModelConfig", "MCPServer", "RemoteMCPServer", "ToolServer")
 _ACCESS_KIND: Final = re.compile(
-    r".*(Binding|Secret|Route|Backend|Grant)|Ingress|Pod|Deployment|HelmRelease|Application"
+    r".*(Binding|Secret|Route|Backend|Grant)|Ingress|Service|Pod|Deployment|HelmRelease|Application"
 )
 """Matches the kinds that a reviewer wants to hear of even before an agent uses them."""
 _PLAIN_LINE: Final = re.compile(
     r"[ -]*([\w./-]+:( (true|false|\d{1,5}|\|-?))?"
-    r"|(default|type|provider|model|tag|cpu|memory|name|\w+(Name|Override)): \S+)?"
+    r"|(default|kind|type|provider|model|tag|cpu|memory|name|\w+(Name|Override)): \S+)?"
 )
 _KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
 _MAX_UNREAD: Final = 2
@@ -57,6 +57,8 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     if review.findings or causes:
         causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
     causes += [*_describe_switches(base, head, review), *_describe_releases(base, head)]
+    if review.findings[1:] and not causes:
+        causes += list(_describe_agents(old, new))[:2]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
     if files and not edited and not causes:
         causes += [*_describe_kustomizations(base, head), *_describe_dependencies(review)][:2]
@@ -147,6 +149,8 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
         and not any(head.has_failed(outer) for source in _list_installers(base) for outer in source.chain)
     ):
         yield "uninstalls kagent"
+    elif before and _list_clusters(base) and not _list_clusters(head) and not review.unreviewed:
+        yield "turns off kagent and the agents of its chart, but keeps their files"
     elif len(new := _list_clusters(head)) > len(old := _list_clusters(base)) and not review.unreviewed:
         yield f"installs kagent in {format_names(sorted(new - old)) or 'the cluster'}"
     # The usual question about an upgrade deserves an answer even if that is no.
@@ -249,6 +253,17 @@ def _describe_switches(base: Side, head: Side, review: Review) -> Iterator[str]:
         yield sentence.format(format_list(found, 1))
 
 
+def _describe_agents(old: _Objects, new: _Objects) -> Iterator[str]:
+    for (kind, name), copies in new.items():
+        if kind == "Agent" and (kind, name) in old:
+            before, after = (found[0].value.get("spec") for found in (old[kind, name], copies))
+            if (
+                before != after
+                and (summary := yaml_diff(before, after, _hide_values).summary) not in MINOR_SUMMARIES
+            ):
+                yield f"edits Agent {name} ({summary})"
+
+
 def _describe_dependencies(review: Review) -> list[str]:
     edits = []
     for change in review.changes:
@@ -339,8 +354,8 @@ def _hide_values(lines: Sequence[str]) -> list[str]:
     """Hide all but switches and a few names. A chart may put any other value into a Secret."""
     shown = []
     for line in redact_settings(lines):
-        key = re.match(r"[ -]*[\w./-]+: ", line)
-        shown.append(line if _PLAIN_LINE.fullmatch(line) else f"{key[0] if key else ''}(not shown)")
+        prefix = re.findall(r"^[ -]*(?:[\w./-]+: )?", line)[0]
+        shown.append(line if _PLAIN_LINE.fullmatch(line) else f"{prefix}(not shown)")
     return shown
 
 

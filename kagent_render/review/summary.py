@@ -165,7 +165,10 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
     kept = {"", *(old_objects.keys() & new_objects.keys())}
     old, new = ({path: side[path] for path in side if path[0] in kept} for side in (old, new))
     edits = _describe_edits(old, new)
-    items += sorted(edits, key=lambda edit: not _NOTABLE.search(edit)) if edits[_MAX_ITEMS:] else edits
+    items += sorted(
+        edits,
+        key=lambda edit: ("helm command" not in edit, len(edits) > _MAX_ITEMS and not _NOTABLE.search(edit)),
+    )
     has_same_words = not items and _list_words(before) == _list_words(after)
     summary = _join_items(items) or (_REFORMATTED if has_same_words else _UNKNOWN)
     # The diff may go only if the summary has the end of each of its lines, which is the value.
@@ -219,6 +222,9 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
         keys = [key for _, key in parents]
         setting = _SETTING.fullmatch(entry) or _BLOCK.fullmatch(entry)
         key, value = (setting[1].strip('"'), setting[2]) if setting else ("", entry)
+        # Of a script's many commands, those that install kagent are the ones to quote.
+        if not setting and re.search(r"\bhelm .*kagent|^--set", entry):
+            keys, key = [], "helm command"
         if value in ("", "{", "[", "|", "|-", ">", ">-"):
             parents.append((column, key))
         elif key == "name" and keys[-1:] == ["set"]:  # Terraform's form of a Helm value
@@ -257,7 +263,8 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
             del removed[twins[0]]
             alike["moves", f"to {names[path]}"].append(names[twins[0]])
         else:
-            alike["adds", _format_block(block)].append(names[path])
+            is_off = all(values[0].text == "false" for values in block.values())
+            alike["sets" if is_off else "adds", _format_block(block)].append(names[path])
     for path, block in removed.items():
         alike["removes", _format_block(block) if len(block) <= 2 else ""].append(names[path])
     return [

@@ -203,8 +203,14 @@ class Builder:
         written = [document for path in sorted(plan.resources) for document in self._read_file(path)]
         if variables == Variables():
             variables = None
-        if not plan.transforms and not (variables and self._may_have_variables(plan)):
-            is_plain_argocd = candidate.deployer and candidate.deployer.kind == "argocd" and plan.scanned
+        is_plain_argocd = candidate.deployer and candidate.deployer.kind == "argocd" and plan.scanned
+        # Without a `---` between two objects, we would read only the second, whereas kustomize fails.
+        is_doubtful = (
+            self._finder.for_inventory
+            and not is_plain_argocd
+            and any(map(self._lacks_separator, plan.resources))
+        )
+        if not (plan.transforms or is_doubtful or (variables and self._may_have_variables(plan))):
             return [document for document in written if is_plain_argocd or not _is_local_config(document)]
         if (key := repr(plan.rewritten)) not in self._builds:
             self._builds[key] = KustomizeBuild(self._checkout, plan, self._finder.position(candidate))
@@ -249,6 +255,9 @@ class Builder:
             self._checkout, plan, list(filter(is_primary, documents)), build.texts
         )
         return _mark_hashed_secrets(plan, documents)
+
+    def _lacks_separator(self, path: str) -> bool:
+        return 0 < len(self._checkout.documents(path)) < self._checkout.peek(path).count(b"\nkind: ")
 
     def _may_have_variables(self, plan: BuildPlan) -> bool:
         return plan.transforms or any(

@@ -84,6 +84,7 @@ _AGENT_VALUES: Final = re.compile(
 )
 # Signs that a patch may point a Flux Kustomization at other files.
 _REDIRECTS: Final = re.compile(r"\b(Kustomization|Application)\b|spec[/.](path|source|components)")
+_KAGENT_RELEASE: Final = re.compile(rb"(?m)^[^#\n]*(chart: kagent|/helm/kagent)$")
 _SHARED_ROLE: Final = re.compile(rb"system:(serviceaccounts|authenticated)|k8s\.io/aggregate-to")
 _ROLES: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
@@ -653,7 +654,7 @@ class KustomizeSource(Source):
         if self.is_built:
             # The build hides what one object is, so it could be an agent.
             units = [self.checkout.peek(path) for path in self._failure.inputs]
-        elif units or has_agents:
+        elif units or has_agents or (self.objects and _KAGENT_RELEASE.search(self._text)):
             edits = [
                 self._list_edits(path)[0]
                 for path in sorted({document.path for document in reached} & plan.resources)

@@ -139,6 +139,17 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         ),
         inflated(),
     ),
+    "separator missing after kagent's release": (
+        "unread",
+        DEV | in_dev(downloaded("kagent")),
+        in_dev(
+            {
+                path: text + NOTES["notes.yaml"]
+                for path, text in downloaded("kagent").items()
+                if "Release" in path
+            }
+        ),
+    ),
     "base turned on": (
         "ability",
         DEV | base("web", NOTES) | base("team", BASE | files(roles=ADMIN)) | picks("web"),
