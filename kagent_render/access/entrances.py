@@ -74,10 +74,15 @@ class Installation(NamedTuple):
         return ", ".join(sorted(modes))
 
     @property
+    def trace_switches(self) -> set[str]:
+        """The values, in lower case, of the settings that turn the export of traces and logs on or off."""
+        switches = (*self.find("oteltracingenabled"), *self.find("otelloggingenabled"))
+        return {switch.value.lower() for switch in switches}
+
+    @property
     def collectors(self) -> list[Setting]:
         """The addresses that get traces and logs. Older charts name one even if both are off."""
-        switches = (*self.find("oteltracingenabled"), *self.find("otelloggingenabled"))
-        if {switch.value.lower() for switch in switches} == {"false"}:
+        if self.trace_switches == {"false"}:
             return []
         return [setting for setting in self.find("endpoint") if "otlp" in setting.name.lower()]
 

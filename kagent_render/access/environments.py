@@ -292,8 +292,10 @@ def read_destination(source: Source) -> str:
 def _find_left_out(inventory: Inventory) -> _LeftOut:
     find_kustomization = cache(inventory.checkout.find_kustomization)
     builders: dict[Source, list[Source]] = {}
+    roots = {source.chain[0] for source in inventory.sources}
+    results = {root: _check_left_out(root, inventory, find_kustomization) for root in roots}
     for source in inventory.sources:
-        is_left_out, found = _check_left_out(source.chain[0], inventory, find_kustomization)
+        is_left_out, found = results[source.chain[0]]
         if is_left_out:
             builders[source] = found
     # An application that is turned off can leave out files of its own. They have the same owners as it has.

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import yaml
 
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.decoding import KIND_VERSIONS
-from kagent_render.manifests.objects import is_foreign_agent
+from kagent_render.manifests.objects import is_foreign_agent, is_input
 from kagent_render.manifests.shape import FieldShape, get_shape
 
 # A field without a value is covered with all that it contains. A list has the fields of its items.
@@ -83,26 +84,38 @@ AgentPlugin: {agentRef, image, imagePullPolicy, targetProfile, config, env: {nam
 """
 
 
+class UnknownField(NamedTuple):
+    """A field whose meaning we do not know. If it is in a list, `item` is its whole entry there."""
+
+    at: FieldPath
+    value: object
+    item: object
+
+
 def read_unknown_fields(document: Document) -> dict[str, Any]:
     """Return `{"spec": ...}` with only the unknown fields of an object, or `{}` if it has none."""
     spec = _subtract(document.value.get("spec"), _list_modeled(document.ref.api_version, document.ref.kind))
     return {"spec": spec} if spec else {}
 
 
-def name_unknown_fields(document: Document, key: str) -> list[str]:
-    """Return the paths of the unknown fields in `spec.KEY`, such as `spec.declarative.tools.builtin`."""
+def list_unknown_fields(document: Document) -> Iterator[UnknownField]:
+    """Yield each unknown field of an object's `spec`. For a kind that we do not read, all are unknown."""
+    modeled = _list_modeled(document.ref.api_version, document.ref.kind) if is_input(document) else {}
+    return _walk_unknown(document.value.get("spec"), modeled, ("spec",), None)
 
-    def walk(value: Any, modeled: Mapping[str, Any], path: str) -> Iterator[str]:
-        for item in value if isinstance(value, list) else [value]:
-            for name, part in as_mapping(_subtract(item, modeled)).items():
-                yield from (
-                    walk(part, modeled[name], f"{path}.{name}") if name in modeled else [f"{path}.{name}"]
-                )
 
-    table = _list_modeled(document.ref.api_version, document.ref.kind) or {}
-    return sorted(walk({key: as_mapping(document.value.get("spec")).get(key)}, table, "spec")) or [
-        f"spec.{key}"
-    ]
+def _walk_unknown(
+    value: Any, modeled: Mapping[str, Any] | None, at: FieldPath, item: object
+) -> Iterator[UnknownField]:
+    if modeled is None:
+        return
+    for index, entry in enumerate(as_list(value)):
+        yield from _walk_unknown(entry, modeled, (*at, index), item or entry)
+    for key, part in as_mapping(value).items():
+        if key in modeled:
+            yield from _walk_unknown(part, modeled[key], (*at, key), item)
+        else:
+            yield UnknownField((*at, key), part, item)
 
 
 @cache

@@ -18,7 +18,7 @@ from kagent_render.access.entrances import list_entrances, read_guards, read_ins
 from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
 from kagent_render.access.hidden import list_hidden_runs, reveal
-from kagent_render.access.known_fields import name_unknown_fields, read_unknown_fields
+from kagent_render.access.known_fields import list_unknown_fields, read_unknown_fields
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
@@ -36,7 +36,6 @@ from kagent_render.manifests.objects import (
     get_field,
     get_list,
     image_repository,
-    is_input,
     walk_fields,
     walk_strings,
 )
@@ -183,7 +182,7 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
     """Grant a Secret, a token or the conversations, and the place that gets it: a host, a Pod or a prompt.
 
     Plain HTTP and weakened TLS, as with the controller's `*_INSECURE` switches, are other places. So is an
-    address in a Pod's variables or an ExternalSecret's template, and an outside collector of kagent's traces.
+    address in a Pod's variables or an ExternalSecret's template, and the collector of kagent's traces.
     A Secret's origin in a secret store is granted with it, whereas its value may be rotated.
     """
     environment = profile.environment
@@ -228,7 +227,9 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
         receivers = installation.find("proxyurl")
         # It also copies its OpenTelemetry settings to every agent, whose traces hold the conversations.
         for collector in installation.collectors:
-            if profile.environment.graph.routes.trace(collector.value, namespace).external_hosts:
+            route = profile.environment.graph.routes.trace(collector.value, namespace)
+            # Without a switch, we cannot tell whether a collector is used, so only an outside one counts.
+            if "true" in installation.trace_switches or route.external_hosts:
                 receivers.append(collector)
         for _, url, step in receivers:
             connection = Connection(url, namespace, step, tokens=[CONVERSATIONS])
@@ -662,11 +663,12 @@ def _list_exposure(profile: Profile) -> Iterator[Grant]:
     """Grant a way in to kagent's UI, its API, an agent or a tool server.
 
     That is a route, a load balancer, `allowedNamespaces`, a weaker login mode, or a guard that was changed or
-    removed, such as a gateway policy or a login annotation.
+    removed, such as a gateway policy, a mesh policy or a login annotation.
     """
     environment = profile.environment
     for namespace, name in profile.services:
         yield from _list_ways_in(namespace, name, environment)
+        yield from _list_mesh_guards(namespace, name, environment)
     for server in profile.servers:
         yield from _list_server_exposure(server, environment)
     for document, namespace in profile.documents.items():
@@ -697,6 +699,17 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
             yield Grant(
                 (namespace, target, way), subject, text, steps, path, guards=guards | proxy, note=note
             )
+
+
+@_shared
+def _list_mesh_guards(namespace: str, name: str, environment: Environment) -> Iterator[Grant]:
+    """Yield the policies for a Service's Pods. They also keep out callers inside the cluster."""
+    for workload, _ in environment.graph.routes.trace(
+        f"{name}.{namespace}.svc", namespace
+    ).accounts_by_workload:
+        guards, path = read_guards(environment, [workload]), (step_at(workload, "spec"),)
+        subject = f"Service {namespace}/{name}"
+        yield Grant(("mesh", namespace, name), subject, "", path, guards=guards, is_only_guards=True)
 
 
 def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:
@@ -910,13 +923,12 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
 
 @_shared
 def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
-    unknown = read_unknown_fields(v0.as_v1alpha2(document)) if is_input(document) else document.value
-    for key, value in as_mapping(unknown.get("spec")).items():
-        step, fields = step_at(document, "spec", key), name_unknown_fields(v0.as_v1alpha2(document), key)
-        text = f"has a setting whose effect is unknown in {format_names(fields)}"
-        # An agent keeps its own grants when it is renamed.
-        name = None if is_agent(document) else document.ref.name
-        setting = document.ref.kind, namespace, name, key, freeze(value)
+    # An agent keeps its own grants when it is renamed.
+    name = None if is_agent(document) else document.ref.name
+    for at, value, item in list_unknown_fields(v0.as_v1alpha2(document)):
+        step, path = step_at(document, *at), v0.format_pattern(at)
+        setting = document.ref.kind, namespace, name, path, freeze([value, item])
+        text = f"has a setting whose effect is unknown in {path}"
         yield Grant(setting, step.text, text, (step,), is_per_agent=name is None)
 
 

@@ -472,7 +472,12 @@ def format_verdict(review: Review) -> str:
     counts["refused"] = sum(subject.is_refused for subject in review.subjects)
     parts = [forms[counts[key] > 1].format(counts[key]) for key, forms in _HEADLINES.items() if counts[key]]
     if review.findings:
-        causes = {(finding.rule, finding.message) for finding in review.findings}
+        # The files that are unread for one reason share a line of the review.
+        reasons = {file.path: file.message for file in review.unreviewed}
+        causes = set()
+        for finding in review.findings:
+            is_file = finding.rule == "unread" and not finding.agents and finding.file in reasons
+            causes.add((finding.rule, reasons[finding.file] if is_file else finding.message))
         agents = {agent for finding in review.findings for agent in finding.agents}
         rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
         affected = f" for {plural(len(agents), 'agent')}" if agents else ""

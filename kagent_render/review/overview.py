@@ -12,10 +12,11 @@ from typing import Final
 from kagent_render.access.findings import Comparison
 from kagent_render.access.report import format_names, format_tools
 from kagent_render.access.rules import CONVERSATIONS
+from kagent_render.access.steps import freeze
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import get_field, walk_strings
+from kagent_render.manifests.objects import get_field, is_primary, walk_strings
 from kagent_render.review import topics
 from kagent_render.review.changes import ChangeKind
 from kagent_render.review.model import Review
@@ -37,7 +38,7 @@ _ACCESS_KIND: Final = re.compile(
 """Matches the kinds that a reviewer wants to hear of even before an agent uses them."""
 _PLAIN_LINE: Final = re.compile(
     r"[ -]*([\w./-]+:( (true|false|\d{1,5}|\|-?))?"
-    r"|(default|kind|type|provider|model|tag|cpu|memory|name|\w+(Name|Override)): \S+)?"
+    r"|(default|kind|type|provider|model|tag|cpu|memory|name|\w+(Name|Override|ModelConfig)): \S+)?"
 )
 _KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
 _MAX_UNREAD: Final = 2
@@ -56,7 +57,7 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     # Findings and upgrades push the edit itself out of sight. Any other review starts with it anyway.
     if review.findings or causes:
         causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
-    causes += [*_describe_switches(base, head, review), *_describe_releases(base, head)]
+    causes += [*_describe_switches(base, head, review), *_describe_releases(base, head, review)]
     if review.findings[1:] and not causes:
         causes += list(_describe_agents(old, new))[:2]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
@@ -164,7 +165,7 @@ def _describe_installation(base: Side, head: Side, review: Review) -> Iterator[s
     for label, chart in head.charts.items():
         earlier = base.charts.get(label) or moved.get(chart.name.rpartition("/")[2], chart)
         versions = [found.version or "latest" for found in (earlier, chart)]
-        if versions[0] != versions[1]:
+        if versions[0] != versions[1] and earlier.repository and chart.repository:
             yield f"chart {chart.name} {' → '.join(versions)}" + (
                 ", with no new tool or ability" if is_harmless else ""
             )
@@ -224,12 +225,12 @@ def _describe_tools(review: Review) -> Iterator[str]:
 
 
 def _list_left_out(side: Side) -> dict[str, bool]:
-    """Say whether each source of agents, by the file that defines it, is left out in all environments."""
+    """Say whether each source of kagent objects, by its file, is left out in all environments."""
     states: dict[str, bool] = {}
     for access in side.access:
         for source in access.environment.stacks:
-            if source.matters and (source.gaps or any(map(is_agent, source.objects))):
-                paths = [found.path for found in source.objects if is_agent(found)]
+            if source.matters and (source.gaps or any(map(is_primary, source.objects))):
+                paths = [found.path for found in source.objects if is_primary(found)]
                 for path in [source.path] if source.is_remote or not paths else paths:
                     states[path] = states.get(path, True) and source in access.environment.left_out
     return states
@@ -242,9 +243,7 @@ def _describe_switches(base: Side, head: Side, review: Review) -> Iterator[str]:
     paths: defaultdict[str, list[str]] = defaultdict(list)
     for path, is_left_out in (before | after).items():
         if before.get(path, is_left_out) != is_left_out:
-            paths[
-                "{} is now left out of the kustomizations" if is_left_out else "{} now counts as deployed"
-            ].append(path)
+            paths["the kustomizations now leave out {}" if is_left_out else "now deploys {}"].append(path)
         elif is_left_out and (path in unreviewed or has_changed(base.inventory, head.inventory, path)):
             paths[
                 "no kustomization lists {}" if path in after else "removes {}, which no kustomization listed"
@@ -311,13 +310,19 @@ def _describe_bystanders(
             added.append(document)
     if not added:
         return
-    agents = filter(is_agent, head.inventory.objects)
+    agents, graph = filter(is_agent, head.inventory.objects), head.inventory.graph
     deployers = [source.definition for source in head.inventory.sources if source.matters]
-    reached = {*head.inventory.graph.follow([*agents, *head.installation]), *deployers}
+    reached = {*graph.follow([*agents, *head.installation]), *deployers}
+    for service in graph.list_chart_services():
+        reached.update(*graph.list_ways_in(*service))
+    moved = set(map(base.inventory.checkout.peek, set(base.inventory.paths) - set(head.inventory.paths)))
+    gone = {freeze({**old[key][0].value, "metadata": None}): key for key in sorted(old.keys() - new.keys())}
     names = []
     for document in added:
         role = get_field(document.value, "roleRef", "name")
-        if document not in reached:
+        if (earlier := gone.get(freeze({**document.value, "metadata": None}))) and "spec" in document.value:
+            yield f"renames {' '.join(earlier)} to {document.ref.name}"
+        elif document not in reached and head.inventory.checkout.peek(document.path) not in moved:
             names.append(
                 (document.ref.kind, f"{document.ref.name} to {role}" if role else str(document.ref.name))
             )
@@ -325,7 +330,7 @@ def _describe_bystanders(
         yield f"adds {format_objects(names)}, on no known agent's path"
 
 
-def _describe_releases(base: Side, head: Side) -> Iterator[str]:
+def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
     """Name the edited values of a downloaded chart, since all other lines describe only its output."""
     earlier = {(old.place[0], old.path, old.release.chart_name): old for old in _list_built_charts(base)}
     for source in _list_built_charts(head):
@@ -334,9 +339,25 @@ def _describe_releases(base: Side, head: Side) -> Iterator[str]:
             ignored = [name for name in ignored if name not in old.list_ignored_switches()]
             summary = yaml_diff(_read_release(old), _read_release(source), _hide_values).summary
             if summary not in MINOR_SUMMARIES:
-                yield f"edits the values of {source.release.name} ({summary})"
+                yield f"edits the values of {source.release.name} ({summary}){_describe_effect(old, source, review)}"
         if ignored:
             yield f"this chart ignores {format_list(ignored, 1)}, so those agents are on"
+
+
+def _describe_effect(old: HelmSource, new: HelmSource, review: Review) -> str:
+    """Say what new values do to a chart's output, unless the rest of the review shows it."""
+    if new.gaps:
+        return ""  # The values may act on a part that was not built.
+    before, after = ({found.ref: found.value for found in source.objects} for source in (old, new))
+    edited = [ref for ref in before | after if before.get(ref) != after.get(ref)]
+    if not edited:
+        # The values of Secrets are not part of the objects.
+        secrets = [found for found in new.objects if found.ref.kind == "Secret"]
+        edited = [found.ref for found in secrets if old.digest_secret(found) != new.digest_secret(found)]
+    if not edited:
+        return ", which changes nothing that this chart deploys"
+    names = format_objects((ref.kind, str(ref.name)) for ref in edited)
+    return "" if review.subjects else f", which changes only {names}"
 
 
 def _list_built_charts(side: Side) -> Iterator[HelmSource]:

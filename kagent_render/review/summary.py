@@ -44,7 +44,7 @@ _NOTABLE: Final = re.compile(
 )
 """Matches the names of the settings that say where data goes, what runs and who may call it."""
 _DEFINITION: Final = re.compile(
-    r"""(?m)^kind: (\w+)\nmetadata:\n(?: .*\n){0,20}?  name: ["']?([\w.-]+)"""
+    r"""(?m)^kind: (\w+)\nmetadata:\n(?: .*\n){0,20}?  name: ["']?((?:[\w.-]|\{\{[^{}\n]*\}\})+)"""
     r"""|^(?:resource "|(?=module))(\w+)"? "([\w-]+)\""""
 )
 """Matches the kind and name of a Kubernetes object, or of a Terraform resource or module."""
@@ -195,7 +195,7 @@ def _read_settings(text: str, redact: Redactor) -> _Settings:
     settings: _Settings = {}
     for start, end in pairwise(starts):
         found = _DEFINITION.search("\n".join(shown[start:end]))
-        title = " ".join(filter(None, found.groups())) if found else ""
+        title = re.sub(r"\{\{.*?\}\}", "*", " ".join(filter(None, found.groups()))) if found else ""
         for keys, value in _walk_lines(lines[start:end], shown[start:end]):
             settings.setdefault((title, *keys), []).append(value)
     return settings
@@ -247,9 +247,7 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
     # The settings that change in the same way share an item.
     alike: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for path in changed:
-        gone, come = (
-            _format_values(_subtract(first[path], second[path])) for first, second in ((old, new), (new, old))
-        )
+        gone, come = _format_edit(old[path], new[path])
         if gone == come:  # The difference is hidden.
             alike["changes", ""].append(names[path])
         elif gone and come:
@@ -263,13 +261,28 @@ def _describe_edits(old: _Settings, new: _Settings) -> list[str]:
             del removed[twins[0]]
             alike["moves", f"to {names[path]}"].append(names[twins[0]])
         else:
-            is_off = all(values[0].text == "false" for values in block.values())
-            alike["sets" if is_off else "adds", _format_block(block)].append(names[path])
+            alike["sets" if _is_off(block) else "adds", _format_block(block)].append(names[path])
     for path, block in removed.items():
-        alike["removes", _format_block(block) if len(block) <= 2 else ""].append(names[path])
+        # `removes ui (enabled false)` would seem to remove the UI, whereas it may turn it on.
+        verb = "no longer sets" if _is_off(block) else "removes"
+        alike[verb, _format_block(block) if len(block) <= 2 else ""].append(names[path])
     return [
         " ".join(filter(None, [verb, format_list(found, 3), value])) for (verb, value), found in alike.items()
     ]
+
+
+def _is_off(block: _Settings) -> bool:
+    return all(values[0].text in ("false", "0") for values in block.values())
+
+
+def _format_edit(old: Sequence[_Value], new: Sequence[_Value]) -> tuple[str, str]:
+    """Return the values that go and come. Of long ones, such as commands, only the words that differ."""
+    gone, come = list(_subtract(old, new)), list(_subtract(new, old))
+    before, after = (" ".join(value.text for value in side) for side in (gone, come))
+    if max(len(before), len(after)) > _MAX_VALUE_CHARS:
+        old, new = ([_Value(word, "") for word in text.split()] for text in (before, after))
+        gone, come = list(_subtract(old, new)), list(_subtract(new, old))
+    return _format_values(gone), _format_values(come)
 
 
 def _subtract(values: Iterable[_Value], others: Iterable[_Value]) -> Iterator[_Value]:
@@ -286,7 +299,7 @@ def _list_own_blocks(settings: _Settings, others: _Settings) -> dict[_Path, _Set
     known = {path[:length] for path in others for length in range(len(path) + 1)}
     blocks: dict[_Path, _Settings] = {}
     for path, values in settings.items():
-        if path not in others and path[1:] != ("apiVersion",):
+        if path not in others and path[1:] not in (("apiVersion",), ("kind",)):
             length = 2
             while length < len(path) and (path[:length] in known or path[length - 1] in _WRAPPERS):
                 length += 1

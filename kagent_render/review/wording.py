@@ -296,7 +296,12 @@ def _write_tools(group: Sequence[Change], subject: Subject) -> str:
     ]
     guarded = [tool_name(tool) for tool in tools if tool.needs_approval]
     parts = [", ".join(free), guarded and f"with approval: {', '.join(guarded)}"]
-    return f"tools from {_server_name(group[0])}{address}: {'; '.join(str(part) for part in parts if part)}"
+    # If a binding moves to another kind of server with the same name, only the kind tells them apart.
+    titles = [change.name for change in subject.changes if change.topic == topics.SERVER]
+    name = _server_name(group[0])
+    if len({title for title in titles if _SERVER_KIND.sub("", title) == name}) > 1:
+        name = group[0].name.partition(": ")[0].removesuffix(ALL_TOOLS_SUFFIX)
+    return f"tools from {name}{address}: {'; '.join(str(part) for part in parts if part)}"
 
 
 def _rank_tool(tool: Change, subject: Subject) -> tuple[object, ...]:

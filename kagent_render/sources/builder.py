@@ -6,11 +6,13 @@ import posixpath
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import get_field, is_input, is_primary, walk_fields
 from kagent_render.sources.built import (
@@ -204,11 +206,11 @@ class Builder:
         if variables == Variables():
             variables = None
         is_plain_argocd = candidate.deployer and candidate.deployer.kind == "argocd" and plan.scanned
-        # Without a `---` between two objects, we would read only the second, whereas kustomize fails.
+        # Of a duplicate key, as after a missing `---`, we would read the last value, whereas kustomize fails.
         is_doubtful = (
             self._finder.for_inventory
-            and not is_plain_argocd
-            and any(map(self._lacks_separator, plan.resources))
+            and not (is_plain_argocd or plan.transforms)
+            and any(map(self._has_duplicate_key, plan.resources))
         )
         if not (plan.transforms or is_doubtful or (variables and self._may_have_variables(plan))):
             return [document for document in written if is_plain_argocd or not _is_local_config(document)]
@@ -256,8 +258,12 @@ class Builder:
         )
         return _mark_hashed_secrets(plan, documents)
 
-    def _lacks_separator(self, path: str) -> bool:
-        return 0 < len(self._checkout.documents(path)) < self._checkout.peek(path).count(b"\nkind: ")
+    def _has_duplicate_key(self, path: str) -> bool:
+        data, documents = self._checkout.peek(path), self._checkout.documents(path)
+        # Parsing again is slow, so of other applications' files we only count the objects.
+        if any(map(is_primary, documents)):
+            return not _is_strict_yaml(data)
+        return 0 < len(documents) < data.count(b"\nkind: ")
 
     def _may_have_variables(self, plan: BuildPlan) -> bool:
         return plan.transforms or any(
@@ -398,6 +404,15 @@ class Builder:
                 raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
         result.variable_files += [document.path for document in best[:1]]
         return best[0] if best else None, bool(deployed)
+
+
+@lru_cache(maxsize=4096)
+def _is_strict_yaml(data: bytes) -> bool:
+    try:
+        read_yaml(data)
+    except YAMLInvalidError:
+        return False
+    return True
 
 
 def _is_local_config(document: Document) -> bool:

@@ -253,11 +253,13 @@ class ObjectGraph:
         return guards + users[1:]
 
     def list_attached(self, document: Document) -> Iterator[Document]:
-        """Yield the ways in to a Service, a server or an agent, and the NetworkPolicies for its Pods."""
+        """Yield the ways in to a Service, a server or an agent, and the policies for its Pods."""
         namespace, pod = document.ref.namespace or "", _describe_pods(document)
         if document.ref.kind in ("Service", "MCPServer") or (pod and is_agent(document)):
             for chain in self.list_ways_in(namespace, document.ref.name or ""):
                 yield from (chain[-1], *self.list_guards(chain[-1]))
+        if pod_template(document):
+            yield from self.routes.list_policies(document, namespace)
         for policy in self.routes.find(namespace, "network policy") if pod else ():
             spec = policy.value.get("spec")
             if matches_selector(get_field(spec, "podSelector") or get_field(spec, "endpointSelector"), pod):

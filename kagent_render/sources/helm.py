@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+import zlib
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -46,6 +47,9 @@ _ERROR_DETAIL: Final = re.compile(
     re.DOTALL,
 )
 """Matches the last part of a Helm error message, which may quote a sensitive value."""
+_MESSAGE_LITERAL: Final = re.compile(r'\b(?:required|fail|printf) +"([^"\n]+)"')
+_GZIP: Final = zlib.MAX_WBITS | 16
+_MAX_SEARCHED_BYTES: Final = 8 * 1024**2
 _MAX_CHARTS: Final = 200
 _API_VERSIONS: Final = tuple(
     f"{version}{kind}"
@@ -263,16 +267,28 @@ class ChartBuild:
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0].strip()
         if detail := _ERROR_DETAIL.search(message):
-            # The detail may quote a secret value. Keep it only if it is a string literal in a template,
-            # such as the message passed to `required`.
-            templates = (content for name, content in self._files.items() if "/templates/" in name)
-            if not any(f'"{detail[1]}"'.encode() in content for content in templates):
-                message = message[: detail.start(1)].rstrip().removesuffix(":")
+            # The detail may quote a secret value, so show the template's own text in its place.
+            message = f"{message[: detail.start(1)]}{self._find_literal(detail[1])}".rstrip().removesuffix(
+                ":"
+            )
         if (match := _ERROR_POSITION.search(message)) and match[1] in self._sources:
             return message, SourcePosition(
                 self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1
             )
         return message, self.release.position
+
+    def _find_literal(self, detail: str) -> str:
+        """Return the string, as passed to `required` or `printf`, from which a template made a message."""
+        for name, content in self._files.items():
+            text = content if "/templates/" in name else b""
+            if name.endswith(".tgz"):
+                with suppress(zlib.error):
+                    text = zlib.decompressobj(_GZIP).decompress(content, _MAX_SEARCHED_BYTES)
+            for literal in _MESSAGE_LITERAL.findall(text.decode(errors="replace")):
+                start, *rest = re.split(r"%[sqvd]", literal)
+                if literal == detail or (rest and " " in start and detail.startswith(start)):
+                    return "…".join([start, *rest])
+        return ""
 
 
 def _require_same(first: list[Document], second: list[Document]) -> None:

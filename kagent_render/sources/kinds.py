@@ -767,7 +767,10 @@ def find_releases(context: Context, definition: Document, parent: Source | None)
 
 def _identify_chart(repository: object, name: object, version: object) -> str:
     """Return a chart's address, however it is divided into a repository and a name."""
-    return f"{str(repository).removeprefix('oci://').rstrip('/')}/{name} {str(version).removeprefix('v')}"
+    address = f"{str(repository).removeprefix('oci://').rstrip('/')}/{name}"
+    # Correcting a path in kagent's own registry selects no other publisher.
+    address = re.sub(r"^(ghcr\.io/kagent-dev/)([\w-]+/)+", r"\1", address)
+    return f"{address} {str(version).removeprefix('v')}"
 
 
 class HelmSource(Source):

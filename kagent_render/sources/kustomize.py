@@ -285,10 +285,11 @@ class _Scanner:
 
     def _report_missing(self, at: FieldPath, path: str) -> None:
         self._plan.inputs.add(path)
-        message = (
-            f"`{sanitize_text(self._checkout.to_project(path))}` is not a regular file or a kustomization"
+        problem = "has no kustomization file" if self._checkout.files(path) else "is not a file in Git"
+        message = f"a kustomization lists `{sanitize_text(self._checkout.to_project(path))}`, which {problem}"
+        self.fail(
+            at, message, "correct or remove the entry, or add the file; symbolic links are not followed"
         )
-        self.fail(at, message, "correct the path, or add the file to Git; symbolic links are not followed")
 
     def _include(self, at: FieldPath, path: str | None, *, is_component: bool) -> bool:
         if path is None or self._planner.is_skipped(path):
@@ -560,6 +561,8 @@ class KustomizeBuild:
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = re.split(r"^[Ee]rror: ", errors, maxsplit=1, flags=re.MULTILINE)[-1]
         message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
+        if duplicate := re.search(r'mapping key "(\w+)" already defined', message):
+            return f"an object has the key `{duplicate[1]}` twice", self._position
         if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in self._files.values()):
             # kustomize quotes the content of objects and patches after one of these characters.
             message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")

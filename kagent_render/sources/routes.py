@@ -313,10 +313,12 @@ class _Tracer:
         assert parts is not None
         scheme, host, path = parts[1], parts[2].lower().rstrip("."), parts[3]
         request = _Request(namespace, host, path or ("/" if scheme else ""))
-        routes = [*self._find("", "HTTPRoute"), *self._find("", "Ingress")]
-        routes = [
-            route for route in routes if self._serves_host(route, host) and _list_backends(route, request)
-        ]
+        routes = []
+        for route in (*self._find("", "HTTPRoute"), *self._find("", "Ingress")):
+            # A route that accepts every host says nothing about where DNS sends this one.
+            patterns = [pattern for pattern in self._list_hosts(route) if pattern != "*"]
+            if any(fnmatchcase(host, pattern) for pattern in patterns) and _list_backends(route, request):
+                routes.append(route)
         yield from ((route, replace(request, namespace="")) for route in routes)
 
         labels = re.sub(r"\.svc(\..*)?$", "", host).split(".")
@@ -331,7 +333,7 @@ class _Tracer:
         elif not routes:
             self._route.external_hosts.append(host)
 
-    def _serves_host(self, route: Document, host: str) -> bool:
+    def _list_hosts(self, route: Document) -> list[str]:
         spec = route.value.get("spec")
         hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
         # An HTTPRoute without hostnames has those of its Gateway.
@@ -339,7 +341,7 @@ class _Tracer:
             hosts += (
                 get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
             )
-        return any(fnmatchcase(host, str(pattern).lower()) for pattern in hosts if pattern)
+        return [str(pattern).lower() for pattern in hosts if pattern]
 
     def _resolve_reference(self, reference: object, request: _Request) -> _Hops:
         kind, name = get_field(reference, "kind") or "Service", str(get_field(reference, "name"))
@@ -373,7 +375,8 @@ class _Tracer:
         matching = []
         for route in attached:
             has_hostnames = get_list(route.value, "spec", "hostnames")
-            if not has_hostnames or not request.host or self._serves_host(route, request.host):
+            serves_host = any(fnmatchcase(request.host, pattern) for pattern in self._list_hosts(route))
+            if not has_hostnames or not request.host or serves_host:
                 matching.append(route)
         # If no route serves the URL's host, the client probably sends a Host header of its own.
         return ((route, request) for route in matching or attached)

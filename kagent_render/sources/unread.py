@@ -199,9 +199,8 @@ class UnreadFinder:
             and re.search(rb"(?m)^[^#\n]*kind", data)
             and (path in self._relevant or mentions_kagent(data) or self._list_documents(path))
         ):
-            return self._gap(
-                path, "this manifest is not valid YAML", _USE_MANIFESTS, units=self._list_documents(path)
-            )
+            gap = self._check_syntax(path) or self._gap(path, "this manifest is not valid", _USE_MANIFESTS)
+            return replace(gap, grants=digest_units(self._list_documents(path)))
         return None
 
     def _is_related(self, text: str) -> bool:
@@ -221,6 +220,8 @@ class UnreadFinder:
         ]
 
     def _check_syntax(self, path: str) -> Gap | None:
+        if "/templates/" in f"/{path}" and b"{{" in self._read(path):
+            return self._gap(path, "this is a Helm template, but no chart builds it", _LIST_THE_CHART)
         try:
             if path.endswith((".yaml", ".yml")):
                 read_yaml(self._read(path))

@@ -755,6 +755,13 @@ def conditions(*keys: str) -> Json:
     return {"when": [{"key": key, "values": ["yes"]} for key in keys]}
 
 
+def with_unknown_fields(**fields: Any) -> Json:
+    return files(agent=agent(uses("k8s_get_resources"), **fields))
+
+
+API_LOGIN = istio_login("kagent", {"app": "kagent-controller"})
+
+
 def broken_application(prompt: str) -> Json:
     """Return a kustomization with an agent and a missing file, which Flux's root leaves out."""
     inner = {"team/kustomization.yaml": {"resources": ["agent.yaml"], "patches": [{"path": "missing.yaml"}]}}
@@ -1147,6 +1154,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "traces sent outside": (
             controller(OTEL_TRACING_ENABLED="false", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
             controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
+        ),
+        "traces turned on": (
+            controller(),
+            controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="http://tempo.ops:4317"),
         ),
         "logs sent outside": (
             controller(),
@@ -1551,6 +1562,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "mesh policy of an unpublished API removed": removal(controller(), API_LOGIN),
         "wider network": (balancer_for("10.1.0.0/16"), balancer_for("10.0.0.0/8")),
         "network of another IP version": (balancer_for("10.0.0.0/8"), balancer_for("::/0")),
         "wider network in Traefik": (
@@ -1892,6 +1904,8 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "unread": {
+        "second unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=1, root=1)),
+        "value of an unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=2)),
         "missing file in the build of a model": (models_beside("a.yaml"), models_beside("b.yaml")),
         "unread chart turned on": inclusion({}, UNREAD_CHART),
         "unread chart that is left out": (kustomization(), UNREAD_CHART),
@@ -1952,6 +1966,8 @@ GAINS: dict[str, dict[str, Scenario]] = {
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "mesh policy of an unpublished API removed",
+    "second unknown field",
     "wider network",
     "wider network in Traefik",
     "empty list of addresses",
@@ -1985,6 +2001,10 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "another application's route for every host": (
+        files(blog=workload("web/blog", "default", image=OTHER)),
+        route("web/blog", host="*"),
+    ),
     "unit test of a chart": ({}, {"tests/agent_test.yaml": UNIT_TEST}),
     "another missing file in a broken build": (models_beside("b.yaml"), models_beside("c.yaml")),
     "user name in an ExternalSecret's template": (

@@ -150,6 +150,18 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
             }
         ),
     ),
+    "duplicate key, which kustomize rejects": (
+        "unread",
+        base("team", BASE),
+        under(
+            "base/team",
+            {
+                "agent.yaml": BASE["agent.yaml"].replace(
+                    "\nspec:\n", "\nspec:\n  description: a\n  description: a\n"
+                )
+            },
+        ),
+    ),
     "base turned on": (
         "ability",
         DEV | base("web", NOTES) | base("team", BASE | files(roles=ADMIN)) | picks("web"),

@@ -10,6 +10,7 @@ from kagent_render.access.rules import RULES
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, model, rule, server, show, uses
 from tests.access.scenarios import (
+    API_LOGIN,
     BASE,
     GAINS,
     HIDDEN,
@@ -17,6 +18,7 @@ from tests.access.scenarios import (
     ROUTINE,
     WITH_CREDENTIALS,
     chart_and_path,
+    controller,
     custom,
     files,
     in_dev,
@@ -25,6 +27,7 @@ from tests.access.scenarios import (
     kustomization,
     pod,
     project,
+    rewritten,
     route,
     secret_env,
     tools,
@@ -36,6 +39,8 @@ from tests.review.projects import SKILL
 from tests.running import run
 from tests.servers import serving
 from tests.support import find_program
+
+TEMPLATE = 'apiVersion: kagent.dev/v1alpha2\nkind: Agent\nmetadata:\n  name: {{ include "name" . }}-%s\n'
 
 
 def review(repo: Repository, base: Json, edit: Json) -> Json:
@@ -179,7 +184,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             kustomization(),
             {"kustomization.yaml": {"resources": ["model.yaml"]}},
-            "agent.yaml is now left out",
+            "now leave out agent.yaml",
         ),
         (
             {},
@@ -187,8 +192,29 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
             "spare to cluster-admin, on no known",
         ),
         (pod(env=secret_env("a")), pod(env=secret_env("b")), "in place of Secret ops/a"),
+        (
+            route("kagent/blog"),
+            rewritten(route("kagent/blog"), **{"name: chat": "name: talk"}),
+            "renames HTTPRoute chat to talk",
+        ),
+        (controller(), API_LOGIN, "AuthorizationPolicy login"),
+        (
+            {},
+            {f"kagent/templates/{name}.yaml": TEMPLATE % name for name in "ab"},
+            "1 risk (unread) · 2 files not reviewed",
+        ),
+        ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent *-a"),
     ],
-    ids=["login", "turned off", "idle binding", "replaced Secret"],
+    ids=[
+        "login",
+        "turned off",
+        "idle binding",
+        "replaced Secret",
+        "rename",
+        "policy",
+        "templates",
+        "template",
+    ],
 )
 def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: Json, words: str) -> None:
     review(repo, base, edit)

@@ -72,6 +72,7 @@ def test_agent_that_helm_would_install_is_compiled(repo: Repository, files: dict
         ('{{ tpl (print "{{" .Values.keys "}}") . }}', "_a.tpl:1"),
         ("a: *{{ .Values.keys }}", "YAML"),
         ('{{ required "set the model" .Values.model }}', "set the model"),
+        ('{{ fail (printf "the key %s is unknown" .Values.keys) }}', "the key … is unknown"),
         ("{{ .Values.model.name }}", "nil pointer"),
     ],
 )

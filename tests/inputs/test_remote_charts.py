@@ -121,6 +121,33 @@ def test_review_names_edited_values_but_shows_only_switches(bare: Repository, se
     assert ("janitor false → true" in text, "bindPW" in text, "tulip" in text) == (True, True, False)
 
 
+@pytest.mark.parametrize(
+    ("version", "values", "words"),
+    [
+        ("1.0.0", {"color": "red"}, "which changes nothing"),
+        ("1.0.0", {"theme": "dark"}, "which changes only Deployment kagent-ui"),
+        ("2.0.0", {}, "ui.yaml:1:3): no"),
+    ],
+)
+def test_review_says_what_the_chart_makes_of_an_edit(
+    bare: Repository, server: ScriptedServer, version: str, values: dict[str, str], words: str
+) -> None:
+    bare.write(with_flux(server.url, "1.0.0", {}))
+    gate(bare, with_flux(server.url, version, values))
+    assert words in run("diff", cwd=bare.path).out
+
+
+@pytest.mark.parametrize(
+    ("path", "is_risky"),
+    [("kagent-dev/kagent/helm", False), ("other/helm", True), ("kagent-dev/../other", True)],
+)
+def test_unread_chart_may_move_only_within_kagents_registry(
+    bare: Repository, path: str, is_risky: bool
+) -> None:
+    bare.write(with_flux("oci://ghcr.io/kagent-dev/kagent/helm/kagent", "1.0.0", {}))
+    assert gate(bare, with_flux(f"oci://ghcr.io/{path}", "1.0.0", {}), "--offline").json["risky"] == is_risky
+
+
 def test_review_names_a_switch_that_the_chart_ignores(bare: Repository, server: ScriptedServer) -> None:
     bare.write(with_flux(server.url, "0.2.0", {}))
     gate(bare, with_flux(server.url, "0.2.0", {"agents": {"k8s-agent": {"enabled": False}}}))

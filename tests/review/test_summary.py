@@ -57,6 +57,8 @@ IMAGES = (
 @pytest.mark.parametrize(
     ("old", "new", "text"),
     [
+        ("ui:\n  replicas: 0\na: 1", "a: 1", "no longer sets ui (replicas 0)"),
+        (f"run: {'step ' * 30}slow", f"run: {'step ' * 30}fast", "run slow → fast"),
         ("", RELEASE, "installs kagent; adds helm_release main"),
         ("", RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
         (RELEASE, RELEASE.replace(" =", "   ="), "changes only comments or formatting"),
