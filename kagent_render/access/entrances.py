@@ -15,7 +15,7 @@ from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
 from kagent_render.access.steps import Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.parsing import parse_values
@@ -312,7 +312,9 @@ def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
             step = Step(f"{key} of {policy.ref.kind} {policy.ref.name}", policy, (*at, key))
             is_istio = (policy.ref.group, key) == ("security.istio.io", "rules")
             if is_istio and get_field(policy.value, "spec", "action") in (None, "ALLOW"):
-                yield Guard((key, freeze(sections)), step, freeze(value))
+                # A rule that names no caller admits all of them.
+                checks = all(get_field(rule, "from") or get_field(rule, "when") for rule in as_list(value))
+                yield Guard((key, freeze(sections)), step, freeze(value), checks_callers=checks)
             elif key in ("ipAllowList", "ipWhiteList"):  # Traefik's
                 options = {**as_mapping(value), "sourceRange": None}
                 yield Guard((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))

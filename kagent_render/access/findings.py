@@ -15,7 +15,7 @@ from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
 from kagent_render.access.rules import CONVERSATIONS, RULES
-from kagent_render.access.steps import NOT_IN_USE, Guard, Step
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Guard, Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
@@ -306,7 +306,9 @@ def _describe_history(
         return f"before: {_join_predicates(sorted(gone))}" if len(predicates) <= 2 else ""
     if any(gain.profile.document for gain in gains) and all(NOT_IN_USE in old.assumptions for old in earlier):
         return "no agent used it before"
-    return f"{cause.text} changed" if before >= predicates and cause.document else ""
+    # A file that was only turned on has not changed.
+    was_deployed = any(MAY_NOT_BE_DEPLOYED not in old.assumptions for old in earlier)
+    return f"{cause.text} changed" if before >= predicates and cause.document and was_deployed else ""
 
 
 def _join_predicates(predicates: Iterable[str]) -> str:

@@ -346,7 +346,7 @@ def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
 
 def _describe_effect(old: HelmSource, new: HelmSource, review: Review) -> str:
     """Say what new values do to a chart's output, unless the rest of the review shows it."""
-    if new.gaps:
+    if new.overrides or any(gap.reason is Reason.ARTIFACT_FETCH_FAILED for gap in new.gaps):
         return ""  # The values may act on a part that was not built.
     before, after = ({found.ref: found.value for found in source.objects} for source in (old, new))
     edited = [ref for ref in before | after if before.get(ref) != after.get(ref)]

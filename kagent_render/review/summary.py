@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 import yaml
 
 from kagent_render.access.hidden import reveal
+from kagent_render.access.report import rank_tool_name
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.textdiff import Redactor, config_diff, redact_settings
@@ -112,15 +113,19 @@ def summarize_files(patches: Sequence[Patch]) -> str:
     """Join the summaries of some unread files."""
     summaries = list(dict.fromkeys(patch.summary for patch in patches if patch.summary))
     summaries = [summary for summary in summaries if summary not in MINOR_SUMMARIES] or summaries
-    return _join_items(summaries) or patches[0].note
+    # One file's details must not hide the agents, servers or routes that another adds.
+    summaries.sort(key=lambda summary: not any(f"{kind} " in summary for kind in _FIRST_KINDS))
+    return _join_items(summaries, "more in other files") or patches[0].note
 
 
-def _join_items(items: Sequence[str]) -> str:
+def _join_items(items: Sequence[str], rest: str = "{} more") -> str:
     """Join as many items as fit in about two lines of a terminal, and count the others."""
     shown = list(items[:_MAX_ITEMS])
-    while shown[1:] and sum(map(len, shown)) > _MAX_CHARS:
+    while shown[2:] and sum(map(len, shown)) > _MAX_CHARS:
         shown.pop()
-    return "; ".join(shown) + (f"; and {len(items) - len(shown)} more" if len(items) > len(shown) else "")
+    return "; ".join(shown) + (
+        f"; and {rest.format(len(items) - len(shown))}" if len(items) > len(shown) else ""
+    )
 
 
 class _Dumper(yaml.SafeDumper):
@@ -198,6 +203,10 @@ def _read_settings(text: str, redact: Redactor) -> _Settings:
         title = re.sub(r"\{\{.*?\}\}", "*", " ".join(filter(None, found.groups()))) if found else ""
         for keys, value in _walk_lines(lines[start:end], shown[start:end]):
             settings.setdefault((title, *keys), []).append(value)
+    # A long list is cut short, so it starts with the tools that sound most dangerous.
+    for path, values in settings.items():
+        if path[-1] == "toolNames":
+            values.sort(key=lambda value: rank_tool_name(value.text))
     return settings
 
 
@@ -209,7 +218,7 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
         if parents and _PROSE.search(parents[-1][1]) and indent > parents[-1][0]:
             yield [key for _, key in parents], _Value("", line.strip())
             continue
-        if line.strip() and line.lstrip()[0] != redacted.lstrip()[:1]:  # Even its key is hidden.
+        if line.lstrip()[:1] != redacted.lstrip()[:1]:  # Even its key is hidden.
             yield [_HIDDEN], _Value("", line)
             continue
         text = strip_comments(redacted).strip().removesuffix(",")

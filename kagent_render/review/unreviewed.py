@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, NEW_VALUES_NOTE, ChangeKind, Patch
 from kagent_render.review.model import Unreviewed
 from kagent_render.review.sides import Side
@@ -59,8 +60,10 @@ def _list_changed_gaps(base: Side, head: Side) -> Iterator[Gap]:
         old_grants |= gap.grants
         if gap.path not in new_paths:
             vanished.append(gap)
-    # A file is listed with its first gap, which should be the one that fails the gate.
-    for gap in sorted(new, key=lambda gap: gap.grants <= old_grants):
+    # A file is listed with its first gap, which should be the one that fails the gate, or the whole build.
+    for gap in sorted(
+        new, key=lambda gap: (gap.grants <= old_grants, gap.reason is Reason.BUILD_UNSUPPORTED)
+    ):
         # A gap may move to another file, but staging's content says nothing about production's.
         in_same_file = [earlier for earlier in old if earlier.path == gap.path]
         if gap.grants - old_grants or all(

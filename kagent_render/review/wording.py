@@ -218,6 +218,7 @@ def _make_line(group: Sequence[Change], text: str, explains_widening: bool) -> L
         first.detail if is_sentence else "",
         first.path,
         is_sentence
+        or first.topic == topics.RENAME
         or any(change.is_critical and change.widens and change.topic == topics.TOOL for change in group),
         first.note in (NEW_VALUES_NOTE, NEWLY_USED_NOTE),
     )

@@ -563,6 +563,8 @@ class KustomizeBuild:
         message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
         if duplicate := re.search(r'mapping key "(\w+)" already defined', message):
             return f"an object has the key `{duplicate[1]}` twice", self._position
+        if duplicate := re.search(r"already registered id: (\w+)[^/\s]*/([\w-]+)", message):
+            return f"{duplicate[1]} `{duplicate[2]}` is defined twice", self._position
         if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in self._files.values()):
             # kustomize quotes the content of objects and patches after one of these characters.
             message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")

@@ -22,6 +22,8 @@ from kagent_render.manifests.v0 import list_data_references
 NamespacedName = tuple[str, str]
 """A namespace and a name."""
 
+_MESH_ROOT: Final = "istio-system"
+"""Istio's default root namespace, whose policies apply in all namespaces."""
 _TOOLHIVE_GROUP: Final = "toolhive.stacklok.dev"
 _TOOLHIVE_SERVICES: Final = {
     "MCPServer": "mcp-{}-proxy",
@@ -203,8 +205,10 @@ class Routes:
             if any(matches_selector(selector, document.value) for selector in selectors):
                 policies.append(policy)
         # Istio's policies select Pods. One without a target applies to its whole namespace.
-        for policy in self.find(namespace, "mesh policy") if pod_template(document) else ():
-            if matches_selector(get_field(policy.value, "spec", "selector"), pod_template(document)):
+        for policy in self.find("", "mesh policy") if pod_template(document) else ():
+            home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
+            is_in_scope = home == _MESH_ROOT or may_be_same(home, namespace)
+            if is_in_scope and matches_selector(selector, pod_template(document)):
                 policies.append(policy)
         # The Pods of Istio's own Gateway are rarely in Git, but it names their labels.
         labels = get_field(document.value, "spec", "selector")

@@ -1562,6 +1562,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "policy for the whole mesh removed": removal({}, istio_login("istio-system", {"app": "tools"})),
         "mesh policy of an unpublished API removed": removal(controller(), API_LOGIN),
         "wider network": (balancer_for("10.1.0.0/16"), balancer_for("10.0.0.0/8")),
         "network of another IP version": (balancer_for("10.0.0.0/8"), balancer_for("::/0")),
@@ -2001,6 +2002,7 @@ ONE_WAY = {
 """The gains whose reverse only takes something away, and so must pass."""
 
 ROUTINE: dict[str, Scenario] = {
+    "mesh policy of another namespace removed": removal({}, istio_login("web", {"app": "tools"})),
     "another application's route for every host": (
         files(blog=workload("web/blog", "default", image=OTHER)),
         route("web/blog", host="*"),

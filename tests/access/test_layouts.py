@@ -292,3 +292,16 @@ def test_leftover_wrapper_is_no_change(repo: Repository) -> None:
     }
     review(repo, NO_BASE | DEV | in_dev(under("team/app", inner) | wrappers), {})
     assert run("diff", cwd=repo.path).out.startswith("No agent changed")
+
+
+@pytest.mark.parametrize(
+    ("extra", "words"),
+    [
+        ("kind: Agent\n", "the key `kind` twice"),
+        (f"---\n{BASE['agent.yaml']}", "Agent `medic` is defined twice"),
+    ],
+    ids=["key", "object"],
+)
+def test_failed_build_names_a_duplicate(repo: Repository, extra: str, words: str) -> None:
+    before = {"kustomization.yaml": {"namespace": "ops", "resources": [*BASE]}}
+    assert words in str(review(repo, before, {"agent.yaml": BASE["agent.yaml"] + extra})["findings"])

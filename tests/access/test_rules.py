@@ -17,6 +17,7 @@ from tests.access.scenarios import (
     ONE_WAY,
     ROUTINE,
     WITH_CREDENTIALS,
+    callers,
     chart_and_path,
     controller,
     custom,
@@ -25,6 +26,7 @@ from tests.access.scenarios import (
     ingress,
     kmcp,
     kustomization,
+    mesh_rules,
     pod,
     project,
     rewritten,
@@ -222,9 +224,17 @@ def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: 
 
 
 def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:
-    stray = custom("AuthorizationPolicy", "workers", "security.istio.io/v1", rules=[{}])
+    stray = custom("AuthorizationPolicy", "workers", "security.istio.io/v1", rules=[callers("a")])
     (finding,) = review(repo, stray, ingress())["findings"]
     assert "no login" in finding["message"]
+
+
+@pytest.mark.parametrize(("allowed", "is_named"), [(callers("medic"), True), ({}, False)])
+def test_policy_that_admits_everyone_is_not_called_a_guard(
+    repo: Repository, allowed: Json, is_named: bool
+) -> None:
+    (finding,) = review(repo, mesh_rules(allowed), ingress())["findings"]
+    assert ("behind" in finding["message"]) == is_named
 
 
 def test_provider_without_an_address_gets_no_invented_host(repo: Repository) -> None:

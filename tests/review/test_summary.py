@@ -59,6 +59,7 @@ IMAGES = (
     [
         ("ui:\n  replicas: 0\na: 1", "a: 1", "no longer sets ui (replicas 0)"),
         (f"run: {'step ' * 30}slow", f"run: {'step ' * 30}fast", "run slow → fast"),
+        ("a: 1", "a: 1\ntoolNames:\n- get_a\n- delete_a", "adds toolNames delete_a get_a"),
         ("", RELEASE, "installs kagent; adds helm_release main"),
         ("", RELEASE.replace("kagent", "kagent-crds"), "adds helm_release main"),
         (RELEASE, RELEASE.replace(" =", "   ="), "changes only comments or formatting"),
