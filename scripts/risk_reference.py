@@ -31,7 +31,7 @@ any edit inside a Secret, such as a placeholder for a vault, and another port be
   one, and an assumption covers only itself.
 - Adding a guard, such as a login, passes. So does narrowing a list of allowed addresses, or the rules of
   a path's only Istio ALLOW policy. Any other edit of a guard fails, because policies are not evaluated.
-- A renamed agent keeps its grants if its namespace and prompt stay the same.
+- A renamed agent keeps its grants if it keeps its namespace, and either its prompt or its tools.
 
 ## Environments
 

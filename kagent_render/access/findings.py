@@ -19,6 +19,7 @@ from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Guard, S
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.toolpins import Ability
 
 _Grants = dict[Profile, dict[str, list[Grant]]]
 _VERB: Final = re.compile(
@@ -159,16 +160,26 @@ def _measure_overlap(first: Collection[object], second: Collection[object]) -> f
 
 
 def _match_agents(base: Sequence[Profile], head: Sequence[Profile]) -> dict[Profile, list[Profile]]:
-    """Pair agents by their names. A renamed agent is recognized by its namespace and its prompt."""
+    """Pair agents by their names. A renamed agent is recognized by its prompt, or else by its tools."""
     by_name: defaultdict[tuple[str, str], list[Profile]] = defaultdict(list)
     for old in base:
         by_name[old.namespace, old.name].append(old)
     names = {(new.namespace, new.name) for new in head}
-    gone = {_read_purpose(old[0]): old for name, old in by_name.items() if name not in names}
-    earlier = {}
-    for new in head:
-        earlier[new] = by_name[new.namespace, new.name] or gone.pop(_read_purpose(new), [])
+    gone = [old for name, old in by_name.items() if name not in names]
+    earlier = {new: by_name[new.namespace, new.name] for new in head}
+    # Renaming an agent passes, and so does editing its prompt. So both together must pass too.
+    for identify in (_read_purpose, _read_tools):
+        candidates = {identify(old[0]): old for old in gone}
+        for new in head:
+            if not earlier[new] and identify(new) in candidates:
+                earlier[new] = candidates.pop(identify(new))
+                gone.remove(earlier[new])
     return earlier
+
+
+def _read_tools(profile: Profile) -> tuple[str, ...]:
+    tools = {f"{tool.server.address} {tool.name}" for tool in profile.tools if tool.server}
+    return profile.namespace, *sorted(tools or [profile.name])
 
 
 def _read_purpose(profile: Profile) -> tuple[str, ...]:
@@ -204,7 +215,14 @@ def _group_by_cause(
         key = cause._replace(field=()).position if edited else shared
         # It takes several objects to define a server.
         groups.setdefault((rule == "workload" and gain.grant.subject) or key, (cause, []))[1].append(gain)
-    return iter(groups.values())
+    return iter(sorted(groups.values(), key=lambda group: _rank_gains(group[1])))
+
+
+def _rank_gains(gains: Sequence[_Gain]) -> tuple[bool, int]:
+    """Sort first the findings that let an agent change the cluster or run code, then the widest ones."""
+    abilities = {gain.grant.tool_power.power.ability for gain in gains if gain.grant.tool_power}
+    agents = {gain.profile for gain in gains if gain.profile.document}
+    return abilities.isdisjoint((Ability.CHANGE_CLUSTER, Ability.RUN_CODE)), -len(agents)
 
 
 def _find_group(groups: Iterable[tuple[Step, list[_Gain]]], detail: _Gain) -> list[_Gain]:

@@ -430,7 +430,7 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
-            text = f"is called at a new URL on {_name_host(connection)}"
+            text = f"is called at a URL on {_name_host(connection)}"
             yield Grant(
                 ("url", url),
                 subject,

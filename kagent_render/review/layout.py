@@ -176,9 +176,9 @@ def _describe_findings(review: Review) -> tuple[Block, Block]:
 
 
 def _sort_messages(alike: dict[str, list[Finding]]) -> list[str]:
-    """Put the widest finding of each rule first, so that five abilities cannot bury a new route."""
+    """Start with the first finding of each rule, so that five abilities cannot bury a new route."""
     ranks, seen = {}, Counter[str]()
-    for message, (first, *_) in sorted(alike.items(), key=lambda item: -len(item[1][0].agents)):
+    for message, (first, *_) in alike.items():
         is_late = seen[first.rule] > 0 or first.rule in _LAST_RULES
         ranks[message] = is_late, first.rule not in _FIRST_RULES
         seen[first.rule] += 1

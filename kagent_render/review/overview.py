@@ -10,7 +10,8 @@ from dataclasses import replace
 from typing import Final
 
 from kagent_render.access.findings import Comparison
-from kagent_render.access.report import format_names, format_tools
+from kagent_render.access.rbac import Rbac
+from kagent_render.access.report import format_names, format_permissions, format_tools
 from kagent_render.access.rules import CONVERSATIONS
 from kagent_render.access.steps import freeze
 from kagent_render.common.diagnostics.reasons import Reason
@@ -28,7 +29,7 @@ from kagent_render.review.wording import tool_name
 from kagent_render.sources.inventory import has_changed
 from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.parsing import mentions_kagent
-from kagent_render.sources.references import is_agent
+from kagent_render.sources.references import is_agent, list_subjects
 from kagent_render.sources.routes import find_addresses, pod_template
 
 _MODELS_AND_SERVERS: Final = ("ModelConfig", "MCPServer", "RemoteMCPServer", "ToolServer")
@@ -42,7 +43,7 @@ _PLAIN_LINE: Final = re.compile(
 )
 _KAGENT_CHARTS: Final = ("kagent", "kagent-enterprise")
 _MAX_UNREAD: Final = 2
-_MAX_ERROR_CHARS: Final = 160
+_MAX_QUOTED_CHARS: Final = 160
 
 _Objects = dict[tuple[str, str], list[Document]]
 """The copies of each object, by its kind and name."""
@@ -61,8 +62,10 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     if review.findings[1:] and not causes:
         causes += list(_describe_agents(old, new))[:2]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
-    if files and not edited and not causes:
+    is_unexplained = causes and not (review.subjects or review.unreviewed or review.unused)
+    if (files and not edited and not causes) or is_unexplained:
         causes += [*_describe_kustomizations(base, head), *_describe_dependencies(review)][:2]
+    causes += [*_describe_moves(comparison, review), *_describe_lost_secrets(base, head)]
     causes += [*_describe_new_guards(base, head), *_explain_verdict(base, head, review, comparison)]
     causes += _describe_bystanders(old, new, base, head, edited)
     unused = _describe_unused(old, new, base, head)
@@ -106,7 +109,7 @@ def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
         ) and after.keys().isdisjoint(broken)
         yield f"{'prevents the review' if may_build else 'breaks the build'} of {format_list(broken, 2)}"
     elif added := [label for label in after if label not in before]:
-        yield f"{added[0]} does not build ({textwrap.shorten(after[added[0]], _MAX_ERROR_CHARS)})"
+        yield f"{added[0]} does not build ({textwrap.shorten(after[added[0]], _MAX_QUOTED_CHARS)})"
     elif edited := [
         label for label in after if any(file.path in inputs[label] for file in review.unreviewed)
     ]:
@@ -263,6 +266,42 @@ def _describe_agents(old: _Objects, new: _Objects) -> Iterator[str]:
                 yield f"edits Agent {name} ({summary})"
 
 
+def _describe_moves(comparison: Comparison, review: Review) -> Iterator[str]:
+    """Name the agents and servers that continue under another name, API version or address."""
+    added = {subject.name for subject in review.subjects if subject.kind is ChangeKind.ADDED}
+    versions: defaultdict[str, list[str]] = defaultdict(list)
+    for new, earlier in comparison.earlier.items():
+        if not (earlier and new.document and (old := earlier[0]).document):
+            continue
+        if old.name != new.name and f"{new.namespace}/{new.name}" in added:
+            yield f"replaces agent {old.name} with {new.name}, which inherits its access"
+        if all(
+            copy.document and copy.document.ref.api_version != new.document.ref.api_version
+            for copy in earlier
+        ):
+            versions[f"from {old.document.ref.api_version} to {new.document.ref.api_version}"].append(
+                new.name
+            )
+        before = {(server.name, server.address) for copy in earlier for server in copy.servers}
+        for server in new.servers if comparison.by_profile.get(new) else ():
+            if server.gaps and server.name in dict(before) and (server.name, server.address) not in before:
+                yield f"changes the URL of server {server.name}, so its tools count as new"
+    for change, names in versions.items():
+        yield f"moves {format_names(dict.fromkeys(names))} {change}"
+
+
+def _describe_lost_secrets(base: Side, head: Side) -> Iterator[str]:
+    """Name the Secrets that are deleted while in use, which would otherwise look like less access."""
+    lost = set()
+    for reference in head.inventory.context.graph.missing:
+        if reference.kind == "Secret":
+            for secret in base.inventory.graph.find(*reference[:3]):
+                if not any(map(head.has_failed, base.inventory.owners[secret])):
+                    lost.add(reference.name)
+    if lost:
+        yield f"no longer creates Secret {format_names(sorted(lost))}, which is still in use"
+
+
 def _describe_dependencies(review: Review) -> list[str]:
     edits = []
     for change in review.changes:
@@ -313,21 +352,32 @@ def _describe_bystanders(
     agents, graph = filter(is_agent, head.inventory.objects), head.inventory.graph
     deployers = [source.definition for source in head.inventory.sources if source.matters]
     reached = {*graph.follow([*agents, *head.installation]), *deployers}
+    for chart in _list_built_charts(head):
+        reached.update(*(copies for _, copies in chart.release.unread_values))
     for service in graph.list_chart_services():
         reached.update(*graph.list_ways_in(*service))
     moved = set(map(base.inventory.checkout.peek, set(base.inventory.paths) - set(head.inventory.paths)))
     gone = {freeze({**old[key][0].value, "metadata": None}): key for key in sorted(old.keys() - new.keys())}
     names = []
     for document in added:
-        role = get_field(document.value, "roleRef", "name")
         if (earlier := gone.get(freeze({**document.value, "metadata": None}))) and "spec" in document.value:
             yield f"renames {' '.join(earlier)} to {document.ref.name}"
         elif document not in reached and head.inventory.checkout.peek(document.path) not in moved:
-            names.append(
-                (document.ref.kind, f"{document.ref.name} to {role}" if role else str(document.ref.name))
-            )
+            names.append((document.ref.kind, f"{document.ref.name}{_describe_binding(document, head)}"))
     if names:
         yield f"adds {format_objects(names)}, on no known agent's path"
+
+
+def _describe_binding(document: Document, side: Side) -> str:
+    """Return words such as ` (ops/ci may patch pods in namespace ops)`, or nothing for another kind."""
+    accounts = [f"{namespace or ''}/{name}".lstrip("/") for namespace, name in list_subjects(document)]
+    if not accounts:
+        return ""
+    bound = next(Rbac(side.inventory.objects).resolve(document, ""))
+    rights = "" if bound.assumption else "; ".join(format_permissions(bound.permissions, bound.namespace))
+    role = get_field(document.value, "roleRef", "name")
+    effect = f"may {textwrap.shorten(rights, _MAX_QUOTED_CHARS)}" if rights else f"gets the role {role}"
+    return f" ({format_names(accounts)} {effect})"
 
 
 def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:

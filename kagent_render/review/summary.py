@@ -45,7 +45,7 @@ _NOTABLE: Final = re.compile(
 )
 """Matches the names of the settings that say where data goes, what runs and who may call it."""
 _DEFINITION: Final = re.compile(
-    r"""(?m)^kind: (\w+)\nmetadata:\n(?: .*\n){0,20}?  name: ["']?((?:[\w.-]|\{\{[^{}\n]*\}\})+)"""
+    r"""(?m)^kind: (\w+)\nmetadata:\n(?: .*\n){0,20}?  name: (?:&\w+ )?["']?((?:[\w.-]|\{\{[^{}\n]*\}\})+)"""
     r"""|^(?:resource "|(?=module))(\w+)"? "([\w-]+)\""""
 )
 """Matches the kind and name of a Kubernetes object, or of a Terraform resource or module."""
@@ -165,6 +165,8 @@ def diff_settings(before: str, after: str, redact: Redactor = redact_settings) -
             items.append(f"{verb} {format_objects(names)}")
     if items and _LOAD_BALANCER.search(after) and not _LOAD_BALANCER.search(before):
         items.append("adds a LoadBalancer")
+    if not before and {("", "apiVersion"), ("", "name"), ("", "version")} <= new.keys():
+        items.append(f"adds the chart {_format_values([*new['', 'name'], *new['', 'version']])}")
     if not after or (items and not before):
         return Patch("", kind, lines, summary="; ".join(items) or "deleted")
     kept = {"", *(old_objects.keys() & new_objects.keys())}
@@ -244,7 +246,10 @@ def _walk_lines(lines: Sequence[str], shown: Sequence[str]) -> Iterator[tuple[li
         else:
             yield (
                 [*keys, key] if key else keys,
-                _Value("" if value == "(not shown)" else value, line.strip() if line != redacted else ""),
+                _Value(
+                    "" if value == "(not shown)" else value,
+                    " ".join(line.split()) if line != redacted else "",
+                ),
             )
 
 

@@ -96,10 +96,27 @@ def diff_file(base: Side, head: Side, path: str) -> Patch:
     is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):
         return Patch("", kind, note="the file may hold secrets, so it is not shown" if old != new else "")
+    if (
+        path.endswith(".yaml")
+        and not re.search(rb"(?m)^\s*[^#\s]|\{\{|[^ -~\n]", old + b"\n" + new)
+        and old != new
+    ):
+        return Patch("", kind, note="the file has only comments")
     patch = diff_settings(
         old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)
     )
+    if kind is ChangeKind.ADDED and (origin := _find_origin(base, head, path)):
+        patch = replace(patch, summary=f"replaces {origin}, which defined the same objects")
     return replace(patch, kind=kind)
+
+
+def _find_origin(base: Side, head: Side, path: str) -> str | None:
+    """Return the deleted file whose objects have the same kinds and names as those of a new one."""
+    refs = [document.ref for document in head.inventory.checkout.documents(path) if document.ref.name]
+    for deleted in sorted(set(base.inventory.paths) - set(head.inventory.paths)) if refs else ():
+        if [document.ref for document in base.inventory.checkout.documents(deleted)] == refs:
+            return deleted
+    return None
 
 
 def _without_ciphertext(data: bytes) -> bytes:

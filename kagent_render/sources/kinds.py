@@ -815,7 +815,8 @@ class HelmSource(Source):
             raise RenderError("no agent was known to need it")
         if not chart.repository:
             raise RenderError(
-                "its source is not a chart repository in Git", "commit its HelmRepository or OCIRepository"
+                "its source is not a chart repository in Git",
+                "commit its HelmRepository or OCIRepository, or correct the reference's kind and namespace",
             )
         return self.context.fetch(chart)
 
@@ -1043,15 +1044,15 @@ class HelmSource(Source):
             chart: object = sorted(digest_units(map(self.checkout.peek, self._chart_files)))
             if isinstance(release.chart, RemoteChart):
                 chart = _identify_chart(release.chart.repository, release.chart.name, release.chart.version)
-            is_complete = not release.problem and getattr(release.chart, "repository", True)
+            # If we could not read all of the definition, the rest counts too. Its values have their own units.
+            rest = []
+            if release.problem or not getattr(release.chart, "repository", True):
+                rest = [{**as_mapping(spec), "values": None} for spec in specs]
             self._add_gap(
                 failure.diagnostics[0],
                 [everything, specs if release.problem or not release.origin else None],
                 inputs,
-                split_values(
-                    self.layers,
-                    [chart, installation, None if is_complete else specs],
-                ),
+                split_values(self.layers, [chart, installation, rest]),
             )
             return
         self.is_built = True

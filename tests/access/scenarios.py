@@ -959,6 +959,13 @@ GAINS: dict[str, dict[str, Scenario]] = {
             argo() | files(docs__admin=ADMIN),
             files(more=binding("more", "edit")),
         ),
+        "two successors of one agent": (
+            files(roles=ADMIN),
+            files(
+                agent=agent(uses("k8s_get_resources"), name="a"),
+                more=agent(uses("k8s_get_resources"), name="b", systemMessage="Explain."),
+            ),
+        ),
         "rename into another namespace": (
             files(agent=byo()),
             files(agent=byo() | {"metadata": {"namespace": "bank", "name": "new"}}),
@@ -2205,6 +2212,10 @@ ROUTINE: dict[str, Scenario] = {
     "store admits another team": (synced_secret() | cluster_store(), cluster_store("shop")),
     "renamed 1.0 agent": (SCALES, rewritten(SCALES, medic="new")),
     "renamed agent with a stored prompt": (stored_prompt("medic", "Help."), stored_prompt("new", "Help.")),
+    "renamed agent with a new prompt": (
+        files(roles=ADMIN),
+        files(agent=agent(uses("k8s_get_resources"), name="new", systemMessage="Explain.")),
+    ),
     "renamed agent with an image": (files(agent=byo()), files(agent=byo(name="new"))),
     "renamed environments": (
         DEV_IS_ADMIN,

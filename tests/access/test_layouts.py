@@ -87,6 +87,8 @@ def directories(*paths: str, source: str = "{{path}}") -> Json:
     )
 
 
+RELEASE = "HelmRelease-kagent-kagent.yaml"
+NO_REPOSITORY: Json = {"HelmRepository-kagent-a.yaml": None}
 DEV = flux_clusters(dev="dev")
 SETTINGS = {"kind": "ConfigMap", "name": "settings"}
 RESTRICTED = installed(SETTINGS | {"optional": True}) | files(
@@ -177,6 +179,11 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         DEV | base("dev", BASE | files(roles=ADMIN)) | base("prod", BASE) | picks("dev"),
         under("base/prod", files(roles=ADMIN)),
     ),
+    "values of a chart whose source is not in Git": (
+        "unread",
+        downloaded("kagent") | NO_REPOSITORY,
+        {RELEASE: downloaded("kagent", registry="example.com")[RELEASE]},
+    ),
     "tunnel's chart": (
         "unread",
         BASE | downloaded("tunnel"),
@@ -255,6 +262,10 @@ ROUTINE: dict[str, Scenario] = {
     "tunnel's other host": (
         BASE | downloaded("tunnel", ingress=[{"service": UI_URL}]),
         downloaded("tunnel", ingress=[{"service": UI_URL}, {"service": "http://blog.web"}]),
+    ),
+    "agent turned off in a chart whose source is not in Git": (
+        downloaded("kagent") | NO_REPOSITORY,
+        {RELEASE: downloaded("kagent", agents={"k8s-agent": {"enabled": False}})[RELEASE]},
     ),
     "dashboard's link": (BASE | downloaded("home"), downloaded("home", links=[{"href": UI_URL}])),
     "API key no longer taken from a Secret": (

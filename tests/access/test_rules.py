@@ -21,7 +21,9 @@ from tests.access.scenarios import (
     chart_and_path,
     controller,
     custom,
+    external_secret,
     files,
+    hosted,
     in_dev,
     ingress,
     kmcp,
@@ -191,7 +193,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             {},
             files(more=binding("spare", "cluster-admin", "kagent/spare")),
-            "spare to cluster-admin, on no known",
+            "(kagent/spare may do everything in all namespaces), on no known",
         ),
         (pod(env=secret_env("a")), pod(env=secret_env("b")), "in place of Secret ops/a"),
         (
@@ -206,17 +208,12 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
             "1 risk (unread) · 2 files not reviewed",
         ),
         ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent *-a"),
+        (*ROUTINE["renamed agent with a new prompt"], "replaces agent medic with new"),
+        (hosted(), hosted("https://db.example.com/v2/mcp"), "changes the URL of server cluster"),
+        (external_secret(), {"secret.yaml": None}, "no longer creates Secret openai"),
+        ({}, rewritten(tools("k8s_get_resources"), v1alpha2="v1alpha1"), "to kagent.dev/v1alpha1"),
     ],
-    ids=[
-        "login",
-        "turned off",
-        "idle binding",
-        "replaced Secret",
-        "rename",
-        "policy",
-        "templates",
-        "template",
-    ],
+    ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: Json, words: str) -> None:
     review(repo, base, edit)
