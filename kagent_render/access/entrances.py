@@ -15,12 +15,12 @@ from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
 from kagent_render.access.steps import Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
-from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.parsing import parse_values
-from kagent_render.sources.references import is_installation
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.references import is_agent, is_installation
+from kagent_render.sources.routes import MESH_ROOT, pod_template
 
 _GUARD_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
@@ -48,6 +48,9 @@ _ROUTINE_FEATURE: Final = re.compile(
 )
 """Matches the fields of a policy that do not decide who may call what."""
 _FEATURE_GROUPS: Final = ("traffic", "backend", "frontend", "mcp", "policies")
+_ISTIO: Final = "security.istio.io"
+_NOBODY: Final = "nobody"
+"""Keeps a list of allowed callers from being empty, which would admit everyone."""
 
 
 class Installation(NamedTuple):
@@ -73,18 +76,18 @@ class Installation(NamedTuple):
             return "none" if self.controllers else ""
         return ", ".join(sorted(modes))
 
-    @property
-    def trace_switches(self) -> set[str]:
-        """The values, in lower case, of the settings that turn the export of traces and logs on or off."""
-        switches = (*self.find("oteltracingenabled"), *self.find("otelloggingenabled"))
-        return {switch.value.lower() for switch in switches}
-
-    @property
-    def collectors(self) -> list[Setting]:
-        """The addresses that get traces and logs. Older charts name one even if both are off."""
-        if self.trace_switches == {"false"}:
-            return []
-        return [setting for setting in self.find("endpoint") if "otlp" in setting.name.lower()]
+    def list_collectors(self) -> Iterator[tuple[Setting, bool]]:
+        """Yield each address that may get traces or logs, and whether a switch says that it does."""
+        for setting in self.find("endpoint"):
+            name, switches = setting.name.lower(), list[Setting]()
+            # An address is for one of the two, or else for both.
+            if "log" not in name:
+                switches += self.find("oteltracingenabled")
+            if "trac" not in name:
+                switches += self.find("otelloggingenabled")
+            states = {switch.value.lower() for switch in switches}
+            if "otlp" in name and states != {"false"}:  # Older charts name one even if it is off.
+                yield setting, "true" in states
 
     @property
     def has_shell(self) -> bool:
@@ -244,6 +247,8 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str],
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
     """Yield the annotations of a route or Service, or the options of a login proxy."""
     at: FieldPath
+    if is_agent(document):
+        return
     if not pod_template(document):
         for at in (("metadata", "annotations"), ("spec", "infrastructure", "annotations")):
             for key, value in as_mapping(get_field(document.value, *at)).items():
@@ -266,9 +271,9 @@ def read_guards(
     environment: Environment, hops: Sequence[Document], guesses: Sequence[Document] = ()
 ) -> frozenset[Guard]:
     """Return what restricts the requests that pass through some objects, and the policies that may."""
-    guards, policies = set(), list(guesses)
-    for hop in hops:
-        policies += environment.graph.list_guards(hop)
+    guards, by_hop = set(), [[policy] for policy in guesses]
+    for hop in dict.fromkeys(hops):
+        by_hop.append(environment.graph.list_guards(hop))
         for name, value, step in _list_settings(hop, environment):
             shown = step._replace(text=f"{re.sub(r'[^ ]*/', '', name)} of {step.text}")
             if _ALLOWED_ADDRESSES.fullmatch(name):
@@ -285,43 +290,90 @@ def read_guards(
                     )
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.
-    if environment.assumed.isdisjoint(hops):
-        policies = [policy for policy in policies if policy not in environment.assumed]
-    for policy in policies:
-        if get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true":
-            continue  # Istio only logs what it would have decided.
-        # A mesh policy without a namespace may well be another application's.
-        is_certain = policy not in guesses and bool(
-            policy.ref.namespace or policy.ref.group != "security.istio.io"
-        )
-        for guard in _list_features(policy, ("spec",)):
+    ignored = environment.assumed if environment.assumed.isdisjoint(hops) else set()
+    for found in by_hop:
+        policies = [policy for policy in found if policy not in ignored and not _is_dry_run(policy)]
+        for guard in _read_policies(policies):
+            policy = guard.step.document
+            assert policy is not None
+            # A mesh policy without a namespace may well be another application's.
+            is_certain = policy not in guesses and bool(policy.ref.namespace or policy.ref.group != _ISTIO)
             guards.add(replace(guard, checks_callers=guard.checks_callers and is_certain))
-        if policy.ref.kind == "AuthorizationPolicy":  # Even one without rules denies all that is not allowed.
-            guards.add(Guard("denies by default", step_at(policy, "kind"), checks_callers=False))
     return frozenset(_merge_allow_lists(guards))
+
+
+def _is_dry_run(policy: Document) -> bool:
+    return bool(get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true")
+
+
+def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
+    """Yield the guards of one hop. Some of Istio's policies only have a meaning together.
+
+    See https://istio.io/latest/docs/concepts/security/.
+    """
+    allowing, peers = [], []
+    for policy in policies:
+        spec, kind = as_mapping(policy.value.get("spec")), (policy.ref.group, policy.ref.kind)
+        if kind == (_ISTIO, "PeerAuthentication"):
+            peers.append(policy)
+        elif kind == (_ISTIO, "AuthorizationPolicy") and spec.get("action") in (None, "ALLOW"):
+            allowing.append(policy)
+        else:
+            yield from _list_features(policy, ("spec",))
+    # A request needs any one rule of any ALLOW policy, so a policy without rules admits nobody.
+    if allowing:
+        rules = [rule for policy in allowing for rule in get_list(policy.value, "spec", "rules")]
+        checks = all(get_field(rule, "from") or get_field(rule, "when") for rule in rules)
+        names = ", ".join(sorted({str(policy.ref.name) for policy in allowing}))
+        step = Step(f"rules of AuthorizationPolicy {names}", allowing[-1], ("spec", "rules"))
+        sections = frozenset(name for policy in allowing for name in _list_sections(policy))
+        yield Guard(
+            ("rules", sections), step, freeze([_NOBODY, *sorted(rules, key=freeze)]), checks_callers=checks
+        )
+    yield from _read_mutual_tls(sorted(peers, key=_rank_scope))
+
+
+def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
+    """Yield where callers need a certificate. The last policy that sets a mode decides."""
+    modes: dict[str, object] = {}
+    for policy in policies:
+        by_port = as_mapping(get_field(policy.value, "spec", "portLevelMtls"))
+        for port, setting in {"*": get_field(policy.value, "spec", "mtls"), **by_port}.items():
+            if get_field(setting, "mode") not in (None, "UNSET"):
+                modes[port] = get_field(setting, "mode")
+    open_ports = [port for port, mode in modes.items() if mode != "STRICT"]
+    for port in modes.keys() - open_ports:
+        exceptions = freeze([_NOBODY, *(open_ports if port == "*" else ())])
+        yield Guard(
+            ("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions, checks_callers=False
+        )
+
+
+def _rank_scope(policy: Document) -> tuple[bool, bool]:
+    """Sort a policy for the mesh before one for a namespace, and that before one for some Pods."""
+    return policy.ref.namespace != MESH_ROOT, bool(get_field(policy.value, "spec", "selector"))
+
+
+def _list_sections(policy: Document) -> list[str]:
+    """Name the rules, ports or listeners of its target that a policy is limited to. The others are open."""
+    return sorted(text for at, text in walk_fields(policy.value) if at[-1] == "sectionName")
 
 
 def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
     """Yield a guard for each feature of a policy, so that adding a feature changes none of the others."""
-    # A policy may be moved to one rule or listener of its target, which leaves the others open.
-    sections = sorted(text for where, text in walk_fields(policy.value) if where[-1] == "sectionName")
+    sections = _list_sections(policy)
     for key, value in as_mapping(get_field(policy.value, *at)).items():
         if key in _FEATURE_GROUPS:
             yield from _list_features(policy, (*at, key))
         elif not _ROUTINE_FEATURE.fullmatch(key):
             step = Step(f"{key} of {policy.ref.kind} {policy.ref.name}", policy, (*at, key))
-            is_istio = (policy.ref.group, key) == ("security.istio.io", "rules")
-            if is_istio and get_field(policy.value, "spec", "action") in (None, "ALLOW"):
-                # A rule that names no caller admits all of them.
-                checks = all(get_field(rule, "from") or get_field(rule, "when") for rule in as_list(value))
-                yield Guard((key, freeze(sections)), step, freeze(value), checks_callers=checks)
-            elif key in ("ipAllowList", "ipWhiteList"):  # Traefik's
+            if key in ("ipAllowList", "ipWhiteList"):  # Traefik's
                 options = {**as_mapping(value), "sourceRange": None}
                 yield Guard((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))
             else:
-                yield Guard(
-                    (key, freeze([value, sections])), step, checks_callers=bool(_CHECKS_CALLERS.search(key))
-                )
+                # Istio's RequestAuthentication also admits requests without a token.
+                checks = bool(_CHECKS_CALLERS.search(key)) and policy.ref.kind != "RequestAuthentication"
+                yield Guard((key, freeze([value, sections])), step, checks_callers=checks)
 
 
 def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:

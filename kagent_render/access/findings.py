@@ -22,6 +22,8 @@ from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.toolpins import Ability
 
 _Grants = dict[Profile, dict[str, list[Grant]]]
+_RENAME_OVERLAP: Final = 0.75
+"""The share of its prompt's lines that an agent keeps, if it is renamed rather than replaced."""
 _VERB: Final = re.compile(
     r"(go(es)? to|comes from|runs with|has a new value for|can be reached through|.* unknown in) "
 )
@@ -160,36 +162,40 @@ def _measure_overlap(first: Collection[object], second: Collection[object]) -> f
 
 
 def _match_agents(base: Sequence[Profile], head: Sequence[Profile]) -> dict[Profile, list[Profile]]:
-    """Pair agents by their names. A renamed agent is recognized by its prompt, or else by its tools."""
+    """Pair agents by their names. A renamed agent is recognized by its namespace and its prompt."""
     by_name: defaultdict[tuple[str, str], list[Profile]] = defaultdict(list)
     for old in base:
         by_name[old.namespace, old.name].append(old)
     names = {(new.namespace, new.name) for new in head}
-    gone = [old for name, old in by_name.items() if name not in names]
-    earlier = {new: by_name[new.namespace, new.name] for new in head}
-    # Renaming an agent passes, and so does editing its prompt. So both together must pass too.
-    for identify in (_read_purpose, _read_tools):
-        candidates = {identify(old[0]): old for old in gone}
-        for new in head:
-            if not earlier[new] and identify(new) in candidates:
-                earlier[new] = candidates.pop(identify(new))
-                gone.remove(earlier[new])
+    gone = {name: _read_purpose(old[0]) for name, old in by_name.items() if name not in names}
+    earlier = {}
+    for new in head:
+        earlier[new] = by_name[new.namespace, new.name]
+        if gone and not earlier[new]:
+            purpose = _read_purpose(new)
+            # Another namespace has other Secrets.
+            scores = {
+                name: _measure_overlap(gone[name], purpose) for name in gone if name[0] == new.namespace
+            }
+            best = max(scores, key=scores.__getitem__, default=None)
+            if best and scores[best] >= _RENAME_OVERLAP:
+                earlier[new] = by_name[best]
+                del gone[best]
     return earlier
 
 
-def _read_tools(profile: Profile) -> tuple[str, ...]:
-    tools = {f"{tool.server.address} {tool.name}" for tool in profile.tools if tool.server}
-    return profile.namespace, *sorted(tools or [profile.name])
-
-
-def _read_purpose(profile: Profile) -> tuple[str, ...]:
-    texts = []
+def _read_purpose(profile: Profile) -> set[tuple[str, ...]]:
+    """Return each line of an agent's own prompt, together with all prompts and images that it refers to."""
+    lines, shared = list[str](), list[str]()
     for document in profile.documents:
         for at, text in walk_fields(document.value):
             if str(at[-1]) in ("systemMessage", "systemPrompt", "image") or at[0] == "data":
-                texts.append(text)
-    # Another namespace has other Secrets.
-    return profile.namespace, *(texts or [profile.name])
+                # What agents share must be equal, but does not make them any more alike.
+                if document is profile.document:
+                    lines += text.splitlines()
+                else:
+                    shared.append(text)
+    return {(line, *shared) for line in lines or shared}
 
 
 # The rest only words the findings. It cannot change a verdict.

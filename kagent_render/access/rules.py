@@ -89,7 +89,8 @@ def _list_abilities(profile: Profile) -> Iterator[Grant]:
     A cataloged Kubernetes tool grants the requests that its server's roles allow, so it passes if the agent's
     other tools can make them already. If a server's options select other toolsets, its writing tools are new.
     """
-    # `Server.list_powers` combines `catalog.toml` with the server's options and roles.
+    # `Server.list_powers` combines `catalog.toml` with the server's options and roles. Each tool has its own
+    # verbs, so a shell, which can also delete, exceeds a tool that applies manifests.
     for tool_power in profile.list_tool_powers():
         tool, power = tool_power
         if not tool.needs_approval and power.extent != SANDBOXED_SHELL.extent:
@@ -190,8 +191,9 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         yield from _send(connection, environment)
     for _, connection in profile.bindings:
         yield from _send(connection, environment)
-        # The arguments and results of tools deserve TLS even without a login.
-        for grant in _send(connection._replace(secrets=(), tokens=["each tool call"]), environment):
+        # The arguments and results of tools deserve TLS even without a login, and on whichever port.
+        url = re.sub(r"^(\w+://[^/]*):\d+(?=/|$)", r"\1", connection.url)
+        for grant in _send(connection._replace(url=url, secrets=(), tokens=["each tool call"]), environment):
             yield replace(grant, is_only_guards=True)
     for server in profile.servers:
         yield from _list_server_credentials(server, environment)
@@ -226,10 +228,10 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
         # The controller can send all calls between agents and tools through a proxy.
         receivers = installation.find("proxyurl")
         # It also copies its OpenTelemetry settings to every agent, whose traces hold the conversations.
-        for collector in installation.collectors:
+        for collector, is_on in installation.list_collectors():
             route = profile.environment.graph.routes.trace(collector.value, namespace)
             # Without a switch, we cannot tell whether a collector is used, so only an outside one counts.
-            if "true" in installation.trace_switches or route.external_hosts:
+            if is_on or route.external_hosts:
                 receivers.append(collector)
         for _, url, step in receivers:
             connection = Connection(url, namespace, step, tokens=[CONVERSATIONS])
@@ -397,7 +399,8 @@ def _list_pod_credentials(pod: Pod) -> Iterator[Grant]:
         if v0.is_prompt_source(at):
             place = "the prompt"
         elif called := get_field(pod.document.value, *at[:4], "agent", "name"):
-            place = f"agent {called}"
+            home = get_field(pod.document.value, *at[:4], "agent", "namespace") or pod.namespace
+            place = f"agent {home}/{called}"
         elif "headersFrom" in at or "gitAuthSecretRef" in at:
             continue  # These belong to a connection, and go to its host.
         yield replace(_give(secret, place), is_per_agent=not pod.name)
@@ -423,7 +426,8 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
     for server in profile.servers:
         yield from _list_server_grants(server, profile.environment)
     for server, connection in (*profile.bindings, *profile.registered):
-        # A query or a header can restrict a server, as `?read_only=true` and `X-MCP-Readonly` do.
+        # A server has `gaps` if the catalog does not know all that it runs.
+        # A query or a header can restrict it, as `?read_only=true` and `X-MCP-Readonly` do.
         if server.gaps:
             url = server.address + "".join(re.findall(r"\?.*", server.url))
             subject, path = f"server {server.namespace}/{server.name}", (connection.step,)
@@ -432,7 +436,8 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             )
             text = f"is called at a URL on {_name_host(connection)}"
             yield Grant(
-                ("url", url),
+                # Unless Git shows its Pods, another port may be another program.
+                ("url", url, "" if server.pods else _name_host(connection)),
                 subject,
                 text if server.origin.document else "is not defined in Git",
                 path,
@@ -668,7 +673,11 @@ def _list_exposure(profile: Profile) -> Iterator[Grant]:
     environment = profile.environment
     for namespace, name in profile.services:
         yield from _list_ways_in(namespace, name, environment)
-        yield from _list_mesh_guards(namespace, name, environment)
+        route = environment.graph.routes.trace(f"{name}.{namespace}.svc", namespace)
+        for workload, _ in route.accounts_by_workload:
+            yield _grant_mesh_guards(f"Service {namespace}/{name}", workload, environment)
+    if profile.document:
+        yield _grant_mesh_guards("", profile.document, environment)
     for server in profile.servers:
         yield from _list_server_exposure(server, environment)
     for document, namespace in profile.documents.items():
@@ -701,15 +710,14 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
             )
 
 
-@_shared
-def _list_mesh_guards(namespace: str, name: str, environment: Environment) -> Iterator[Grant]:
-    """Yield the policies for a Service's Pods. They also keep out callers inside the cluster."""
-    for workload, _ in environment.graph.routes.trace(
-        f"{name}.{namespace}.svc", namespace
-    ).accounts_by_workload:
-        guards, path = read_guards(environment, [workload]), (step_at(workload, "spec"),)
-        subject = f"Service {namespace}/{name}"
-        yield Grant(("mesh", namespace, name), subject, "", path, guards=guards, is_only_guards=True)
+def _grant_mesh_guards(holder: str, workload: Document, environment: Environment) -> Grant:
+    """Return the policies for the Pods of a workload or agent. They also keep out callers in the cluster."""
+    has_policies = environment.graph.routes.list_policies(workload, workload.ref.namespace or "")
+    guards = read_guards(environment, [workload]) if has_policies else frozenset()
+    path = (step_at(workload, "spec"),)
+    return Grant(
+        ("mesh", holder), holder, "", path, guards=guards, is_per_agent=not holder, is_only_guards=True
+    )
 
 
 def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:
@@ -883,11 +891,12 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
 
     It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
-    values for image tags, resources, replicas, scheduling, timeouts, logging, license keys and model names do
-    not, nor does turning off one of kagent's bundled agents. Dropping a chart's unread values or patches
-    counts, and so does a missing file anywhere in a build with kagent objects.
+    values and variables for image tags, resources, replicas, scheduling, timeouts, keep-alives, logging,
+    license keys and model names do not, nor does turning off one of kagent's bundled agents. Dropping a
+    chart's unread values or patches counts, and so does any missing file in a build with kagent objects.
     """
-    # `Source.list_gaps` and `UnreadFinder` decide which parts of the content get a digest.
+    # A gap has a digest for each release (its chart, version, name, namespace and values), YAML document,
+    # Terraform block or command. `_TUNING` in sources/units.py lists the values that are left out.
     for gap in profile.gaps:
         is_left_out = gap.source in profile.environment.left_out
         # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.
@@ -908,14 +917,13 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
                 Guard(key, Step(f"{name}, which may have restricted it"))
                 for key, name in source.overrides.items()
             )
-            yield Grant(
-                (release.namespace, release.name),
-                f"release {release.name}",
-                "",
-                (step,),
-                guards=guards,
-                is_only_guards=True,
+            subject = f"release {release.name}"
+            grant = Grant(
+                (release.namespace, release.name), subject, "", (step,), guards=guards, is_only_guards=True
             )
+            yield grant
+            # A release may be renamed, while its agents keep their names.
+            yield replace(grant, value=release.chart_name, is_per_agent=True)
     for document, namespace in profile.documents.items():
         if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
             yield from _list_unknown_fields(document, namespace)

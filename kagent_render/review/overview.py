@@ -268,13 +268,15 @@ def _describe_agents(old: _Objects, new: _Objects) -> Iterator[str]:
 
 def _describe_moves(comparison: Comparison, review: Review) -> Iterator[str]:
     """Name the agents and servers that continue under another name, API version or address."""
-    added = {subject.name for subject in review.subjects if subject.kind is ChangeKind.ADDED}
+    added = {
+        subject.name.rpartition("/")[2] for subject in review.subjects if subject.kind is ChangeKind.ADDED
+    }
     versions: defaultdict[str, list[str]] = defaultdict(list)
     for new, earlier in comparison.earlier.items():
         if not (earlier and new.document and (old := earlier[0]).document):
             continue
-        if old.name != new.name and f"{new.namespace}/{new.name}" in added:
-            yield f"replaces agent {old.name} with {new.name}, which inherits its access"
+        if old.name != new.name and new.name in added:
+            yield f"renames agent {old.name} to {new.name}"
         if all(
             copy.document and copy.document.ref.api_version != new.document.ref.api_version
             for copy in earlier
@@ -333,7 +335,7 @@ def _map_guards(side: Side) -> dict[tuple[str, object], set[str]]:
 def _describe_bystanders(
     old: _Objects, new: _Objects, base: Side, head: Side, said: set[str]
 ) -> Iterator[str]:
-    """Name the new bindings, Secrets and workloads beside kagent that are on no agent's path."""
+    """Name the bindings, Secrets and workloads beside kagent that are renamed, or new and unused."""
     added = []
     for (kind, name), (document, *_) in new.items():
         if (kind, name) in old or not _ACCESS_KIND.fullmatch(kind) or document.path in said:
@@ -356,16 +358,22 @@ def _describe_bystanders(
         reached.update(*(copies for _, copies in chart.release.unread_values))
     for service in graph.list_chart_services():
         reached.update(*graph.list_ways_in(*service))
-    moved = set(map(base.inventory.checkout.peek, set(base.inventory.paths) - set(head.inventory.paths)))
-    gone = {freeze({**old[key][0].value, "metadata": None}): key for key in sorted(old.keys() - new.keys())}
+    deleted_texts = set(
+        map(base.inventory.checkout.peek, set(base.inventory.paths) - set(head.inventory.paths))
+    )
+    gone = {_read_without_name(old[key][0]): key for key in sorted(old.keys() - new.keys())}
     names = []
     for document in added:
-        if (earlier := gone.get(freeze({**document.value, "metadata": None}))) and "spec" in document.value:
+        if (earlier := gone.get(_read_without_name(document))) and "spec" in document.value:
             yield f"renames {' '.join(earlier)} to {document.ref.name}"
-        elif document not in reached and head.inventory.checkout.peek(document.path) not in moved:
+        elif document not in reached and head.inventory.checkout.peek(document.path) not in deleted_texts:
             names.append((document.ref.kind, f"{document.ref.name}{_describe_binding(document, head)}"))
     if names:
         yield f"adds {format_objects(names)}, on no known agent's path"
+
+
+def _read_without_name(document: Document) -> str:
+    return freeze({**document.value, "metadata": document.ref.namespace})
 
 
 def _describe_binding(document: Document, side: Side) -> str:
@@ -389,14 +397,15 @@ def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
             ignored = [name for name in ignored if name not in old.list_ignored_switches()]
             summary = yaml_diff(_read_release(old), _read_release(source), _hide_values).summary
             if summary not in MINOR_SUMMARIES:
-                yield f"edits the values of {source.release.name} ({summary}){_describe_effect(old, source, review)}"
+                effect = _describe_effect(old, source, review)
+                yield f"edits the values of {source.release.name} ({summary}){effect}"
         if ignored:
             yield f"this chart ignores {format_list(ignored, 1)}, so those agents are on"
 
 
 def _describe_effect(old: HelmSource, new: HelmSource, review: Review) -> str:
     """Say what new values do to a chart's output, unless the rest of the review shows it."""
-    if new.overrides or any(gap.reason is Reason.ARTIFACT_FETCH_FAILED for gap in new.gaps):
+    if old.overrides or new.overrides or any(gap.reason is Reason.ARTIFACT_FETCH_FAILED for gap in new.gaps):
         return ""  # The values may act on a part that was not built.
     before, after = ({found.ref: found.value for found in source.objects} for source in (old, new))
     edited = [ref for ref in before | after if before.get(ref) != after.get(ref)]

@@ -293,10 +293,14 @@ def _format_edit(old: Sequence[_Value], new: Sequence[_Value]) -> tuple[str, str
     """Return the values that go and come. Of long ones, such as commands, only the words that differ."""
     gone, come = list(_subtract(old, new)), list(_subtract(new, old))
     before, after = (" ".join(value.text for value in side) for side in (gone, come))
-    if max(len(before), len(after)) > _MAX_VALUE_CHARS:
+    is_hidden = any(value.secret for value in (*gone, *come))
+    if max(len(before), len(after)) > _MAX_VALUE_CHARS and not is_hidden:
         old, new = ([_Value(word, "") for word in text.split()] for text in (before, after))
         gone, come = list(_subtract(old, new)), list(_subtract(new, old))
-    return _format_values(gone), _format_values(come)
+    before, after = (
+        _format_values(side) or ("(not shown)" if side and is_hidden else "") for side in (gone, come)
+    )
+    return before, after
 
 
 def _subtract(values: Iterable[_Value], others: Iterable[_Value]) -> Iterator[_Value]:

@@ -210,7 +210,7 @@ class Builder:
         is_doubtful = (
             self._finder.for_inventory
             and not (is_plain_argocd or plan.transforms)
-            and any(map(self._has_duplicate_key, plan.resources))
+            and any(map(self._may_have_duplicate_key, plan.resources))
         )
         if not (plan.transforms or is_doubtful or (variables and self._may_have_variables(plan))):
             return [document for document in written if is_plain_argocd or not _is_local_config(document)]
@@ -258,7 +258,7 @@ class Builder:
         )
         return _mark_hashed_secrets(plan, documents)
 
-    def _has_duplicate_key(self, path: str) -> bool:
+    def _may_have_duplicate_key(self, path: str) -> bool:
         data, documents = self._checkout.peek(path), self._checkout.documents(path)
         # Parsing again is slow, so of other applications' files we only count the objects.
         if any(map(is_primary, documents)):

@@ -28,6 +28,7 @@ from kagent_render.sources.routes import (
     NamespacedName,
     Route,
     Routes,
+    describe_pods,
     is_proxy,
     list_addresses,
     matches_selector,
@@ -227,7 +228,7 @@ class ObjectGraph:
 
     def list_services(self, workload: Document) -> Iterator[Document]:
         """Yield the Services that select the Pods of a workload or an agent."""
-        pod = _describe_pods(workload)
+        pod = describe_pods(workload)
         for service in self.routes.find(workload.ref.namespace or "", "Service") if pod else ():
             selector = get_field(service.value, "spec", "selector")
             if selector and matches_selector({"matchLabels": selector}, pod):
@@ -254,11 +255,11 @@ class ObjectGraph:
 
     def list_attached(self, document: Document) -> Iterator[Document]:
         """Yield the ways in to a Service, a server or an agent, and the policies for its Pods."""
-        namespace, pod = document.ref.namespace or "", _describe_pods(document)
+        namespace, pod = document.ref.namespace or "", describe_pods(document)
         if document.ref.kind in ("Service", "MCPServer") or (pod and is_agent(document)):
             for chain in self.list_ways_in(namespace, document.ref.name or ""):
                 yield from (chain[-1], *self.list_guards(chain[-1]))
-        if pod_template(document):
+        if pod:
             yield from self.routes.list_policies(document, namespace)
         for policy in self.routes.find(namespace, "network policy") if pod else ():
             spec = policy.value.get("spec")
@@ -276,12 +277,3 @@ _EDGE_FINDERS: Final[Mapping[str, Callable[[ObjectGraph, Document], Iterable[Doc
 
 def _look_up(index: _Index, kind: str, namespace: str | None, name: str) -> list[Document]:
     return [document for scope, document in index.get((kind, name), ()) if may_be_same(scope, namespace)]
-
-
-def _describe_pods(document: Document) -> Mapping[str, object]:
-    """Return a Pod template for selectors to match, including the one that kagent 0.x makes for an agent."""
-    if (document.ref.group, document.ref.kind) != ("kagent.dev", "Agent"):
-        return pod_template(document)
-    name = document.ref.name
-    labels = {"app": "kagent", "kagent": name, "app.kubernetes.io/name": name}
-    return {"metadata": {"labels": {**labels, "app.kubernetes.io/managed-by": "kagent"}}}

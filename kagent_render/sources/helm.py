@@ -279,6 +279,7 @@ class ChartBuild:
 
     def _find_literal(self, detail: str) -> str:
         """Return the string, as passed to `required` or `printf`, from which a template made a message."""
+        found = []
         for name, content in self._files.items():
             text = content if "/templates/" in name else b""
             if name.endswith(".tgz"):
@@ -286,9 +287,11 @@ class ChartBuild:
                     text = zlib.decompressobj(_GZIP).decompress(content, _MAX_SEARCHED_BYTES)
             for literal in _MESSAGE_LITERAL.findall(text.decode(errors="replace")):
                 start, *rest = re.split(r"%[sqvd]", literal)
-                if literal == detail or (rest and " " in start and detail.startswith(start)):
-                    return "…".join([start, *rest])
-        return ""
+                if literal == detail or (
+                    rest and " " in start and all(part in detail for part in (start, *rest))
+                ):
+                    found.append("…".join([start, *rest]))
+        return max(found, key=len, default="")
 
 
 def _require_same(first: list[Document], second: list[Document]) -> None:

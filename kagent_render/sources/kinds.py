@@ -1044,7 +1044,7 @@ class HelmSource(Source):
             chart: object = sorted(digest_units(map(self.checkout.peek, self._chart_files)))
             if isinstance(release.chart, RemoteChart):
                 chart = _identify_chart(release.chart.repository, release.chart.name, release.chart.version)
-            # If we could not read all of the definition, the rest counts too. Its values have their own units.
+            # If we could not read all of the definition, the rest counts too. Its values are in `layers`.
             rest = []
             if release.problem or not getattr(release.chart, "repository", True):
                 rest = [{**as_mapping(spec), "values": None} for spec in specs]

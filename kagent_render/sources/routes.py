@@ -22,7 +22,7 @@ from kagent_render.manifests.v0 import list_data_references
 NamespacedName = tuple[str, str]
 """A namespace and a name."""
 
-_MESH_ROOT: Final = "istio-system"
+MESH_ROOT: Final = "istio-system"
 """Istio's default root namespace, whose policies apply in all namespaces."""
 _TOOLHIVE_GROUP: Final = "toolhive.stacklok.dev"
 _TOOLHIVE_SERVICES: Final = {
@@ -101,6 +101,15 @@ def pod_template(document: Document) -> Mapping[str, Any]:
             "containers": [container, *get_list(pod, "containers")],
         },
     }
+
+
+def describe_pods(document: Document) -> Mapping[str, object]:
+    """Return a Pod template for selectors to match, including the one that kagent 0.x makes for an agent."""
+    if (document.ref.group, document.ref.kind) != ("kagent.dev", "Agent"):
+        return pod_template(document)
+    name = document.ref.name
+    labels = {"app": "kagent", "kagent": name, "app.kubernetes.io/name": name}
+    return {"metadata": {"labels": {**labels, "app.kubernetes.io/managed-by": "kagent"}}}
 
 
 def list_addresses(document: Document) -> list[str]:
@@ -205,10 +214,11 @@ class Routes:
             if any(matches_selector(selector, document.value) for selector in selectors):
                 policies.append(policy)
         # Istio's policies select Pods. One without a target applies to its whole namespace.
-        for policy in self.find("", "mesh policy") if pod_template(document) else ():
+        pod = describe_pods(document)
+        for policy in self.find("", "mesh policy") if pod else ():
             home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
-            is_in_scope = home == _MESH_ROOT or may_be_same(home, namespace)
-            if is_in_scope and matches_selector(selector, pod_template(document)):
+            is_in_scope = home == MESH_ROOT or may_be_same(home, namespace)
+            if is_in_scope and matches_selector(selector, pod):
                 policies.append(policy)
         # The Pods of Istio's own Gateway are rarely in Git, but it names their labels.
         labels = get_field(document.value, "spec", "selector")

@@ -56,6 +56,7 @@ _PROGRAMS: Final = {
 _SCRIPT: Final = re.compile(r"\.(sh|bash|mk|ps1|just)$|(^|/)(Makefile|[jJ]ustfile|Tiltfile)$")
 _MANIFEST_LIKE: Final = (*MANIFEST_SUFFIXES, ".tpl", ".tmpl", ".template", ".j2")
 _HELM_COMMAND: Final = re.compile(rb"(?i)\bhelm[)}]? +(?:\S+ +){0,4}?(?:install|upgrade)\b(?:.*\\\n)*.*")
+_HELM_ACTION: Final = re.compile(rb'\.(Values|Release)\.|\binclude "[^"]*" [.$]')
 _CHART_VALUES: Final = re.compile(r"kagent|kagent-tools|kmcp|(k8s|helm|istio|kgateway|promql)-agent")
 _ESCAPED_IMPORT: Final = re.compile(rb"""\bimport(str|bin)?\s*["'][^"'\n]*\\""")
 _FILE_NAME: Final = re.compile(rb"[\w./-]+")
@@ -220,7 +221,7 @@ class UnreadFinder:
         ]
 
     def _check_syntax(self, path: str) -> Gap | None:
-        if "/templates/" in f"/{path}" and b"{{" in self._read(path):
+        if "/templates/" in f"/{path}" and _HELM_ACTION.search(self._read(path)):
             return self._gap(path, "this is a Helm template, but no chart builds it", _LIST_THE_CHART)
         try:
             if path.endswith((".yaml", ".yml")):

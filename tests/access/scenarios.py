@@ -759,6 +759,31 @@ def with_unknown_fields(**fields: Any) -> Json:
     return files(agent=agent(uses("k8s_get_resources"), **fields))
 
 
+def delegation_with_login(namespace: str) -> Json:
+    return files(
+        agent=agent(
+            {"type": "Agent", "agent": {"name": "b", "namespace": namespace}, "headersFrom": header("a")}
+        )
+    )
+
+
+def with_steps(name: str, count: int) -> Json:
+    prompt = "".join(f"Step {number}.\n" for number in range(count))
+    return files(agent=agent(uses("k8s_get_resources"), name=name, systemMessage=prompt))
+
+
+def mutual_tls(namespace: str = "istio-system", mode: str = "STRICT", **spec: Any) -> Json:
+    return custom("PeerAuthentication", f"{namespace}/a", "security.istio.io/v1", mtls={"mode": mode}, **spec)
+
+
+def log_export(state: str) -> Json:
+    return controller(
+        OTEL_TRACING_ENABLED="true",
+        OTEL_LOGGING_ENABLED=state,
+        OTEL_EXPORTER_OTLP_LOGS_ENDPOINT="l.example.com",
+    )
+
+
 API_LOGIN = istio_login("kagent", {"app": "kagent-controller"})
 
 
@@ -806,6 +831,28 @@ UNIT_TEST = {
 }
 UNREAD_CHART = {"chart.yaml": parameters()["argo/app.yaml"]}
 IDLE_REMOTE = files(idle=remote("home", "https://home.example.com/mcp"))
+
+
+def left_out_copy(**container: Any) -> Json:
+    """Return a second definition of the server's Pod, which the kustomization does not list."""
+    return kustomization() | files(copy=workload(**container))
+
+
+def namesake_alias(namespace: str) -> Json:
+    """Return a server at `ops.ops`, which is an alias of the Service `ops` in another namespace."""
+    target = f"ops.{namespace}.svc.cluster.local"
+    return hosted("http://ops.ops/mcp") | custom(
+        "Service", "ops/ops", "v1", type="ExternalName", externalName=target
+    )
+
+
+def unknown_field_at(marked: str) -> Json:
+    """Return an agent with two entries in `tools`, one of which has an unknown field."""
+    entries = {name: uses(name) for name in ("k8s_get_resources", "k8s_get_events")}
+    entries[marked]["mcpServer"]["sudo"] = True
+    return files(agent=agent(*entries.values()))
+
+
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -959,11 +1006,15 @@ GAINS: dict[str, dict[str, Scenario]] = {
             argo() | files(docs__admin=ADMIN),
             files(more=binding("more", "edit")),
         ),
+        "agent with half of another's prompt": (
+            files(roles=ADMIN) | with_steps("medic", 4),
+            with_steps("new", 8),
+        ),
         "two successors of one agent": (
             files(roles=ADMIN),
             files(
                 agent=agent(uses("k8s_get_resources"), name="a"),
-                more=agent(uses("k8s_get_resources"), name="b", systemMessage="Explain."),
+                more=agent(uses("k8s_get_resources"), name="b"),
             ),
         ),
         "rename into another namespace": (
@@ -1162,6 +1213,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
             controller(OTEL_TRACING_ENABLED="false", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
             controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
         ),
+        "logs turned on beside traces": (log_export("false"), log_export("true")),
+        "plain HTTP on another port": (hosted(), hosted("http://db.example.com:8080/mcp")),
+        "login for a namesake of a sub-agent": (delegation_with_login("ops"), delegation_with_login("shop")),
         "traces turned on": (
             controller(),
             controller(OTEL_TRACING_ENABLED="true", OTEL_EXPORTER_OTLP_ENDPOINT="http://tempo.ops:4317"),
@@ -1316,8 +1370,37 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "item that another namespace's Pod reads": catching_up(
             pod(env=secret_env("openai", "second")) | second_key("a"), second_key("b")
         ),
+        "tool calls without TLS on port 80": (hosted(), hosted("http://db.example.com:80/mcp")),
+        "tool calls without TLS at another path": (
+            hosted("https://db.example.com/a/b"),
+            hosted("http://db.example.com/c/d"),
+        ),
+        "standard port after another one": (
+            files(model=model(openAI={"baseUrl": "https://a.example.com:8443"})),
+            files(model=model(openAI={"baseUrl": "https://a.example.com"})),
+        ),
+        "outside collector without a switch": (
+            controller(),
+            controller(OTEL_EXPORTER_OTLP_ENDPOINT="https://t.example.com"),
+        ),
+        "outside collector behind an alias": (
+            controller() | rewritten(alias("t.example.com"), ops="kagent"),
+            controller(OTEL_EXPORTER_OTLP_ENDPOINT="http://alias:4317"),
+        ),
+        "TLS switch that was empty": (controller(API_INSECURE=""), controller(API_INSECURE="true")),
+        "TLS switch that was 0": (controller(API_INSECURE="0"), controller(API_INSECURE="1")),
+        "template for an item that nobody read": (
+            second_key("a", target={"name": "openai"}),
+            second_key("a", target=TEMPLATE),
+        ),
+        "misspelled address corrected without a provider": (
+            files(model=model(provider=None, openAI={"baseURL": "https://llm.example.com"})),
+            files(model=model(provider=None, openAI={"baseUrl": "https://llm.example.com"})),
+        ),
+        "model that only a left-out agent used": inclusion({}, tools("k8s_get_events")),
     },
     "workload": {
+        "port of a hosted server": (hosted(), hosted("https://db.example.com:9443/mcp")),
         "read-only dropped from an ExternalSecret's template": (
             templated_host("a.example.com", READ_ONLY="true"),
             templated_host("a.example.com"),
@@ -1567,8 +1650,33 @@ GAINS: dict[str, dict[str, Scenario]] = {
             unknown() | files(roles=grant("a", rule("patch", "secrets"))),
             files(roles=grant("a", rule("get", "secrets"))),
         ),
+        "privileges that only a left-out copy of the Pod had": (
+            left_out_copy(**PRIVILEGED),
+            pod(**PRIVILEGED),
+        ),
+        "hardening that a left-out copy of the Pod lacks": (
+            left_out_copy() | context(runAsNonRoot=True),
+            pod(),
+        ),
+        "alias leads to a namesake in another namespace": (namesake_alias("a"), namesake_alias("b")),
+        "sidecar's image for the controller": (
+            rewritten(
+                controller(),
+                envFrom=f"args: []\n      - name: sidecar\n        image: {OTHER}\n        envFrom",
+            ),
+            controller(OTHER),
+        ),
     },
     "exposure": {
+        "exception from a default denial": (mesh_rules(name="deny"), mesh_rules(callers("a"))),
+        "callers in a second mesh policy": (mesh_rules(callers("a")), mesh_rules(callers("b"), name="more")),
+        "mesh policy of an agent removed": removal({}, istio_login("ops", {"kagent": "medic"})),
+        "mutual TLS made optional": (mutual_tls(), mutual_tls(mode="PERMISSIVE")),
+        "namespace without mutual TLS": (mutual_tls(), mutual_tls("ops", "DISABLE")),
+        "port without mutual TLS": (
+            mutual_tls(),
+            mutual_tls("ops", portLevelMtls={"80": {"mode": "DISABLE"}}),
+        ),
         "policy for the whole mesh removed": removal({}, istio_login("istio-system", {"app": "tools"})),
         "mesh policy of an unpublished API removed": removal(controller(), API_LOGIN),
         "wider network": (balancer_for("10.1.0.0/16"), balancer_for("10.0.0.0/8")),
@@ -1832,6 +1940,21 @@ GAINS: dict[str, dict[str, Scenario]] = {
             DEV_IS_ADMIN | ui_route("dev"),
             environments(prod2=VIEW) | ui_route("prod2"),
         ),
+        "mesh policy that the UI lacks": removal(
+            controller()
+            | files(ui=workload("kagent/kagent-ui", "default", image="ghcr.io/kagent-dev/kagent/ui:1")),
+            API_LOGIN,
+        ),
+        "mesh policy that another installation lacks": removal(
+            controller() | in_shop(rewritten(controller(), **{"namespace: kagent": "namespace: shop"})),
+            API_LOGIN,
+        ),
+        "left-out route after one with a variable": (
+            FLUX_FLEET,
+            in_dev(
+                rewritten(VARIABLE_ROUTE, **{"- chat.${DOMAIN}": "- chat.${DOMAIN}\n  - talk.example.com"})
+            ),
+        ),
     },
     "source": {
         "repository": (argo(), argo("https://example.net/fleet.git")),
@@ -1880,6 +2003,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
             mirror("ghcr.io", "a.example.com"),
         ),
         "registry without TLS": (project(), project(artifacts={"oci": {"insecure": ["example.com"]}})),
+        "repository no longer defined in Git": removal(
+            flux(manifest("Namespace", "flux-system"), name="fleet"),
+            custom("GitRepository", "flux-system/fleet", FLUX_SOURCE, url="https://example.com/fleet"),
+        ),
     },
     "claim": {
         "read-only in a pin": (unknown() | tools("find"), READ_ONLY),
@@ -1969,11 +2096,39 @@ GAINS: dict[str, dict[str, Scenario]] = {
             files(other=agent(name="chat", spec={"future": True})),
             files(model=model(future=True)),
         ),
+        "unknown field in a list": ({}, unknown_field_at("k8s_get_events")),
+        "unknown field moved to another entry": (
+            unknown_field_at("k8s_get_events"),
+            unknown_field_at("k8s_get_resources"),
+        ),
+        "unknown field moved to another level": (
+            with_unknown_fields(sudo=1),
+            with_unknown_fields(spec={"sudo": 1}),
+        ),
+        "unknown field moved to another type of agent": (own_pod(sudo=1), files(agent=byo(sudo=1))),
+        "unknown field moved to another list": (
+            with_unknown_fields(spec={"skills": {"gitRefs": [{"sudo": 1}]}}),
+            with_unknown_fields(spec={"skills": {"s3Refs": [{"sudo": 1}]}}),
+        ),
+        "unread chart beside a broken build that is left out": (
+            broken_application("a")
+            | {"team/kustomization.yaml": {"resources": ["agent.yaml", "missing.yaml"]}},
+            {
+                "team/kustomization.yaml": {"resources": ["agent.yaml", "missing.yaml", "other.yaml"]},
+                "team/other.yaml": "".join(text + "---\n" for text in release().values()),
+            },
+        ),
     },
 }
 """Edits that fail, by the rule that must report them."""
 
 ONE_WAY = {
+    "exception from a default denial",
+    "callers in a second mesh policy",
+    "mesh policy of an agent removed",
+    "mutual TLS made optional",
+    "port without mutual TLS",
+    "logs turned on beside traces",
     "mesh policy of an unpublished API removed",
     "second unknown field",
     "wider network",
@@ -2212,10 +2367,18 @@ ROUTINE: dict[str, Scenario] = {
     "store admits another team": (synced_secret() | cluster_store(), cluster_store("shop")),
     "renamed 1.0 agent": (SCALES, rewritten(SCALES, medic="new")),
     "renamed agent with a stored prompt": (stored_prompt("medic", "Help."), stored_prompt("new", "Help.")),
-    "renamed agent with a new prompt": (
-        files(roles=ADMIN),
-        files(agent=agent(uses("k8s_get_resources"), name="new", systemMessage="Explain.")),
+    "renamed agent with a longer prompt": (files(roles=ADMIN) | with_steps("medic", 6), with_steps("new", 8)),
+    "default action spelled out": (mesh_rules(callers("a")), mesh_rules(callers("a"), action="ALLOW")),
+    "default denial beside an allow list": (mesh_rules(callers("a")), mesh_rules(name="deny")),
+    "agent's annotation behind a mesh policy": (
+        mesh_rules() | files(agent=annotate(agent(), {"author": "a"})),
+        files(agent=agent()),
     ),
+    "strict namespace in a mesh that opens": (
+        mutual_tls("ops") | mutual_tls(),
+        mutual_tls(mode="PERMISSIVE"),
+    ),
+    "namespace that inherits mutual TLS": (mutual_tls(), mutual_tls("ops", "UNSET")),
     "renamed agent with an image": (files(agent=byo()), files(agent=byo(name="new"))),
     "renamed environments": (
         DEV_IS_ADMIN,

@@ -89,8 +89,35 @@ def directories(*paths: str, source: str = "{{path}}") -> Json:
 
 RELEASE = "HelmRelease-kagent-kagent.yaml"
 NO_REPOSITORY: Json = {"HelmRepository-kagent-a.yaml": None}
+
+
+def second_release(name: str) -> Json:
+    """Return a release of a chart with another agent, which takes no values."""
+    about = {"Chart.yaml": {"apiVersion": "v2", "name": "other", "version": "1.0.0"}}
+    source = {"spec": {"chart": "./other", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}}}
+    return under("other", about | files(templates__agent=agent(name="other"))) | custom(
+        "HelmRelease", name, HELM, chart=source
+    )
+
+
+def self_managed(*more: str) -> Json:
+    """Return two Applications that deploy each other. One also deploys the agent and the files in `more`."""
+    return (
+        files(
+            bootstrap__root=argo_application("root", "apps"),
+            apps__argocd=argo_application("argocd", "bootstrap"),
+        )
+        | under("apps", BASE)
+        | {
+            "bootstrap/kustomization.yaml": {"resources": ["root.yaml"]},
+            "apps/kustomization.yaml": {"resources": ["argocd.yaml", *BASE, *more]},
+        }
+    )
+
+
 DEV = flux_clusters(dev="dev")
 SETTINGS = {"kind": "ConfigMap", "name": "settings"}
+SECRET_VALUES = SETTINGS | {"kind": "Secret"}
 RESTRICTED = installed(SETTINGS | {"optional": True}) | files(
     settings=manifest("ConfigMap", "ops/settings", data={"values.yaml": "role: view"})
 )
@@ -130,8 +157,28 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
     ),
     "secret values dropped": (
         "unread",
-        chart("cluster-admin") | installed(SETTINGS | {"kind": "Secret"}),
+        chart("cluster-admin") | installed(SECRET_VALUES),
         installed(),
+    ),
+    "one of two Secrets with values dropped": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES, SECRET_VALUES | {"name": "more"}),
+        installed(SECRET_VALUES),
+    ),
+    "secret values that another release lacks": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES) | second_release("ops/other"),
+        installed(),
+    ),
+    "secret values that a namesake lacks": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES) | second_release("shop/team"),
+        installed(),
+    ),
+    "left-out role listed while Argo CD manages itself": (
+        "ability",
+        self_managed() | files(apps__admin=ADMIN),
+        self_managed("admin.yaml"),
     ),
     "patch of an inflated chart dropped": (
         "unread",
@@ -183,6 +230,11 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         "unread",
         downloaded("kagent") | NO_REPOSITORY,
         {RELEASE: downloaded("kagent", registry="example.com")[RELEASE]},
+    ),
+    "release renamed without its unread values": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES),
+        rewritten(installed(), **{"name: team": "name: crew"}),
     ),
     "tunnel's chart": (
         "unread",

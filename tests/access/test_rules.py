@@ -1,12 +1,14 @@
 """Each clause of the risk rules has an edit that fails it and one that passes."""
 
 import re
+from dataclasses import replace
 
 import pytest
 import yaml
 
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.rules import RULES
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Guard, Step
 from scripts import risk_reference
 from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, model, rule, server, show, uses
 from tests.access.scenarios import (
@@ -161,6 +163,13 @@ def test_all_namespaces_cover_nothing_outside_the_cluster(scope: str, is_covered
     assert (baseline.subtract(Grant("run-code", "", "", (), scope)) is None) == is_covered
 
 
+def test_assumed_grant_does_not_hide_a_lost_guard() -> None:
+    unguarded = Grant("restrictions", "", "", (), is_only_guards=True)
+    assumed = replace(unguarded, assumptions=frozenset([MAY_NOT_BE_DEPLOYED]))
+    guarded = replace(unguarded, guards=frozenset([Guard("read-only", Step("--read-only"))]))
+    assert Baseline([assumed, guarded]).subtract(unguarded) == unguarded
+
+
 @pytest.mark.parametrize("path", ["/", "/api"])
 def test_finding_names_a_path_below_the_root(repo: Repository, path: str) -> None:
     (finding,) = review(repo, {}, route(matches=[{"path": {"value": path}}]))["findings"]
@@ -208,7 +217,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
             "1 risk (unread) · 2 files not reviewed",
         ),
         ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent *-a"),
-        (*ROUTINE["renamed agent with a new prompt"], "replaces agent medic with new"),
+        (*ROUTINE["renamed agent with a longer prompt"], "renames agent medic to new"),
         (hosted(), hosted("https://db.example.com/v2/mcp"), "changes the URL of server cluster"),
         (external_secret(), {"secret.yaml": None}, "no longer creates Secret openai"),
         ({}, rewritten(tools("k8s_get_resources"), v1alpha2="v1alpha1"), "to kagent.dev/v1alpha1"),
