@@ -30,7 +30,8 @@ any edit inside a Secret, such as a placeholder for a vault, and another port be
   Git does not show a role or account, or if a file may not be deployed. Only a direct grant covers a direct
   one, and an assumption covers only itself.
 - Adding a guard, such as a login, passes. So does narrowing a list of allowed addresses, or the rules of
-  one workload's Istio ALLOW policies. Any other edit of a guard fails, because policies are not evaluated.
+  one workload's Istio ALLOW policies, or requiring mutual TLS. Any other edit of a guard fails,
+  because policies are not evaluated.
 - A renamed agent keeps its grants if it keeps its namespace and most lines of its prompt.
 
 ## Environments

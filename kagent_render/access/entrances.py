@@ -342,8 +342,8 @@ def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
             if get_field(setting, "mode") not in (None, "UNSET"):
                 modes[port] = get_field(setting, "mode")
     open_ports = [port for port, mode in modes.items() if mode != "STRICT"]
+    exceptions = freeze([_NOBODY, *open_ports])
     for port in modes.keys() - open_ports:
-        exceptions = freeze([_NOBODY, *(open_ports if port == "*" else ())])
         yield Guard(
             ("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions, checks_callers=False
         )
