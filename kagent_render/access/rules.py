@@ -714,10 +714,8 @@ def _grant_mesh_guards(holder: str, workload: Document, environment: Environment
     """Return the policies for the Pods of a workload or agent. They also keep out callers in the cluster."""
     has_policies = environment.graph.routes.list_policies(workload, workload.ref.namespace or "")
     guards = read_guards(environment, [workload]) if has_policies else frozenset()
-    path = (step_at(workload, "spec"),)
-    return Grant(
-        ("mesh", holder), holder, "", path, guards=guards, is_per_agent=not holder, is_only_guards=True
-    )
+    grant = _own(holder, "mesh", "", step_at(workload, "spec"))
+    return replace(grant, subject=holder or "the agent's Pod", guards=guards, is_only_guards=True)
 
 
 def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:

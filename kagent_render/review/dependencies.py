@@ -226,7 +226,8 @@ class Dependencies:
         for copy in left:
             # If its source no longer builds, the object may remain. That source is reported as not reviewed.
             if not self._head.has_failed(copy.source):
-                changes.append(_describe_removal(copy.document))
+                removal = _describe_removal(copy.document)
+                changes.append(replace(removal, note="another copy remains") if new else removal)
         return [change for change in changes if change]
 
     def _compare_origins(self, old: Iterable[Source], new: Iterable[Source]) -> Iterator[Change]:

@@ -29,8 +29,8 @@ from kagent_render.review.wording import tool_name
 from kagent_render.sources.inventory import has_changed
 from kagent_render.sources.kinds import HelmSource, Source
 from kagent_render.sources.parsing import mentions_kagent
-from kagent_render.sources.references import is_agent, list_subjects
-from kagent_render.sources.routes import find_addresses, pod_template
+from kagent_render.sources.references import is_agent, list_subjects, read_service_url
+from kagent_render.sources.routes import find_addresses, list_addresses, pod_template
 
 _MODELS_AND_SERVERS: Final = ("ModelConfig", "MCPServer", "RemoteMCPServer", "ToolServer")
 _ACCESS_KIND: Final = re.compile(
@@ -59,7 +59,8 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     if review.findings or causes:
         causes += [*_describe_objects(old, new, head, review, edited), *_describe_tools(review)]
     causes += [*_describe_switches(base, head, review), *_describe_releases(base, head, review)]
-    if review.findings[1:] and not causes:
+    has_unnamed_edit = any(change.topic == topics.EDIT for change in review.changes)
+    if (review.findings[1:] or has_unnamed_edit) and not causes:
         causes += list(_describe_agents(old, new))[:2]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
     is_unexplained = causes and not (review.subjects or review.unreviewed or review.unused)
@@ -116,7 +117,8 @@ def _describe_builds(base: Side, head: Side, review: Review) -> Iterator[str]:
         yield f"the build of {format_list(edited, 2)} fails both before and after this edit"
     if repaired := _list_built_only_in(head, base):
         effect = ", so what it deploys counts as new" if review.findings else ""
-        yield f"repairs the build of {format_list(repaired, 2)}{effect}"
+        verb = "allows the first review" if before.keys().isdisjoint(repaired) else "repairs the build"
+        yield f"{verb} of {format_list(repaired, 2)}{effect}"
 
 
 def _list_installations(side: Side) -> list[str]:
@@ -249,7 +251,7 @@ def _describe_switches(base: Side, head: Side, review: Review) -> Iterator[str]:
             paths["the kustomizations now leave out {}" if is_left_out else "now deploys {}"].append(path)
         elif is_left_out and (path in unreviewed or has_changed(base.inventory, head.inventory, path)):
             paths[
-                "no kustomization lists {}" if path in after else "removes {}, which no kustomization listed"
+                "the kustomizations leave out {}" if path in after else "removes {}, which was left out"
             ].append(path)
     for sentence, found in paths.items():
         yield sentence.format(format_list(found, 1))
@@ -366,10 +368,27 @@ def _describe_bystanders(
     for document in added:
         if (earlier := gone.get(_read_without_name(document))) and "spec" in document.value:
             yield f"renames {' '.join(earlier)} to {document.ref.name}"
+        elif callees := _list_callees(document, head):
+            yield f"adds {document.ref.kind} {document.ref.name}, which calls {format_names(callees)}"
         elif document not in reached and head.inventory.checkout.peek(document.path) not in deleted_texts:
             names.append((document.ref.kind, f"{document.ref.name}{_describe_binding(document, head)}"))
     if names:
-        yield f"adds {format_objects(names)}, on no known agent's path"
+        yield f"adds {format_objects(names)}, which no known agent uses"
+
+
+def _list_callees(workload: Document, side: Side) -> list[str]:
+    """Name the agents, or kagent's API, whose address a workload has. A chat bot is a way in to them."""
+    graph, callees = side.inventory.graph, set()
+    for part in graph.routes.list_configuration(workload) if pod_template(workload) else ():
+        for url in list_addresses(part):
+            for service in read_service_url(url, workload.ref.namespace):
+                if match := re.search(r"/api/a2a/[\w-]+/([\w-]+)", url):
+                    callees.add(f"agent {match[1]}")
+                elif graph.find("Agent", service.namespace, service.name):
+                    callees.add(f"agent {service.name}")
+                elif service.name.endswith("kagent-controller"):
+                    callees.add("kagent's API")
+    return sorted(callees)
 
 
 def _read_without_name(document: Document) -> str:
@@ -414,7 +433,7 @@ def _describe_effect(old: HelmSource, new: HelmSource, review: Review) -> str:
         secrets = [found for found in new.objects if found.ref.kind == "Secret"]
         edited = [found.ref for found in secrets if old.digest_secret(found) != new.digest_secret(found)]
     if not edited:
-        return ", which changes nothing that this chart deploys"
+        return ", which changes nothing in the output of `helm template`"
     names = format_objects((ref.kind, str(ref.name)) for ref in edited)
     return "" if review.subjects else f", which changes only {names}"
 

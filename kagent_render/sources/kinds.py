@@ -1035,6 +1035,10 @@ class HelmSource(Source):
             self._values,
             self._read_inputs() if self._chart_files else None,
         ]
+        # A failed build generates no ConfigMap, and the chart's defaults would show agents that nobody gets.
+        lacks_values = any(get_field(entry, "kind") == "ConfigMap" for entry, _ in release.unread_values)
+        if lacks_values and self.parent and self.parent.is_tried and not self.parent.is_built:
+            self._build.release = replace(release, problem="its values come from a kustomization that fails")
         try:
             self.objects = list(filter(is_object, self._build.run()))
         except BuildError as failure:

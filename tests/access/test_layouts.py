@@ -368,3 +368,14 @@ def test_leftover_wrapper_is_no_change(repo: Repository) -> None:
 def test_failed_build_names_a_duplicate(repo: Repository, extra: str, words: str) -> None:
     before = {"kustomization.yaml": {"namespace": "ops", "resources": [*BASE]}}
     assert words in str(review(repo, before, {"agent.yaml": BASE["agent.yaml"] + extra})["findings"])
+
+
+def test_failed_build_does_not_show_a_charts_defaults(repo: Repository) -> None:
+    release = installed(SETTINGS)
+    built = release | {
+        "kustomization.yaml": GENERATOR | {"resources": [*release]},
+        "values.yaml": {"role": "view"},
+    }
+    twice = {path: f"{text}---\n{text}" for path, text in release.items()}
+    result = review(repo, NO_BASE | chart("cluster-admin") | under("app", built), under("app", twice))
+    assert {finding["rule"] for finding in result["findings"]} == {"unread"}

@@ -10,7 +10,20 @@ from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.rules import RULES
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Guard, Step
 from scripts import risk_reference
-from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, model, rule, server, show, uses
+from tests.access.objects import (
+    ADMIN,
+    Json,
+    agent,
+    binding,
+    grant,
+    manifest,
+    model,
+    rule,
+    server,
+    show,
+    uses,
+    workload,
+)
 from tests.access.scenarios import (
     API_LOGIN,
     BASE,
@@ -202,7 +215,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             {},
             files(more=binding("spare", "cluster-admin", "kagent/spare")),
-            "(kagent/spare may do everything in all namespaces), on no known",
+            "(kagent/spare may do everything in all namespaces), which no known",
         ),
         (pod(env=secret_env("a")), pod(env=secret_env("b")), "in place of Secret ops/a"),
         (
@@ -218,6 +231,11 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         ),
         ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent *-a"),
         (*ROUTINE["renamed agent with a longer prompt"], "renames agent medic to new"),
+        (
+            {},
+            files(bot=workload("kagent/bot", "default", image="bot", args=["http://medic.ops:8080"])),
+            "adds Deployment bot, which calls agent medic",
+        ),
         (hosted(), hosted("https://db.example.com/v2/mcp"), "changes the URL of server cluster"),
         (external_secret(), {"secret.yaml": None}, "no longer creates Secret openai"),
         ({}, rewritten(tools("k8s_get_resources"), v1alpha2="v1alpha1"), "to kagent.dev/v1alpha1"),
