@@ -96,6 +96,11 @@ class _Stack:
         """Whether nothing in the repository builds or deploys its files."""
         return all(source.is_plain for source in self.sources)
 
+    @property
+    def has_only_roles(self) -> bool:
+        """Whether it contributes nothing but accounts, roles and bindings."""
+        return all(kind.endswith(("ServiceAccount", "Role", "RoleBinding")) for _, kind, _, _ in self.objects)
+
     def excludes(self, other: _Stack) -> bool:
         """Return whether two stacks are for different clusters."""
         if (
@@ -108,6 +113,9 @@ class _Stack:
         if self.deployers & other.deployers:
             return True
         if self.objects.keys().isdisjoint(other.objects):
+            return False
+        # An Application for roles may repeat the account and binding of the agents' own Application.
+        if self.destination and other.destination and self.has_only_roles != other.has_only_roles:
             return False
         # Overlays share most of their objects. Sharing a few, such as one model, is only an override.
         mine, theirs = {name[:3] for name in self.objects}, {name[:3] for name in other.objects}
@@ -392,7 +400,7 @@ def _list_applied(source: Source, stack: _Stack) -> list[Document]:
 def _find_strays(environment: Environment) -> Iterator[Document]:
     """Yield the objects that nothing deploys, although Flux or Argo CD deploys what they belong to.
 
-    Otherwise an example in `docs/` would excuse the same binding in production, or stand in for a model.
+    Otherwise an example in `docs/` would excuse the same binding or route, or stand in for a model.
     """
     for document, source in environment.sources.items():
         if source.definition is None:
@@ -400,6 +408,8 @@ def _find_strays(environment: Environment) -> Iterator[Document]:
         ref, related = document.ref, []
         if ref.kind == "ServiceAccount":
             related = environment.graph.find(ref.kind, ref.namespace, ref.name or "")
+        elif ref.kind == "Service":
+            related = environment.graph.find_mentions(ref.kind, ref.namespace, ref.name or "")
         for reference in list_references(document) if is_agent(document) else ():
             related += environment.graph.find(*reference[:3]) if reference.kind == "ModelConfig" else ()
         for other in related:

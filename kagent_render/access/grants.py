@@ -24,7 +24,7 @@ class Grant:
     Attributes:
         value: What is allowed, as raw data. It may hold a credential, so it is never shown.
         subject: What the grant is about, such as `server shop/tools`. It starts the sentence of a finding.
-        text: The rest of that sentence. Neither of the two decides anything.
+        text: The rest of that sentence, up to `target`. None of the three decides anything.
         path: The manifests that lead to the grant.
         scope: Where it applies: a namespace, a host or a URL path, in which `*` matches any text.
         extent: How far it goes there, such as which objects can be deleted.
@@ -33,6 +33,7 @@ class Grant:
         is_indirect: Whether it takes an escalation, or a shell that bypasses a tool list.
         is_per_agent: Whether it belongs to one agent. Otherwise all agents of the environment share it.
         is_only_guards: Whether having it is no gain, so that only the loss of a guard is.
+        target: The end of the sentence, such as a host. Grants with one `text` share a list of targets.
         note: A remark for the end of the finding.
         is_detail: Whether a finding may leave out `text` if it has more to say.
         tool_power: For an ability, the tool that gives it.
@@ -49,9 +50,15 @@ class Grant:
     is_indirect: bool = False
     is_per_agent: bool = False
     is_only_guards: bool = False
+    target: str = field(default="", compare=False)
     note: str = field(default="", compare=False)
     is_detail: bool = field(default=False, compare=False)
     tool_power: ToolPower | None = field(default=None, compare=False)
+
+    @property
+    def predicate(self) -> tuple[str, str]:
+        """What the sentence of a finding says about `subject`."""
+        return self.text, self.target
 
 
 class Baseline:

@@ -201,8 +201,8 @@ def _list_credentials(profile: Profile) -> Iterator[Grant]:
         if document.ref.kind in ("ModelConfig", "Memory"):
             yield from _list_model_credentials(document, namespace, environment)
     for step in profile.missing_models:
-        text = f"go to ModelConfig {step.text}, which was not found"
-        yield Grant(("model", step.text), CONVERSATIONS, text, (step,))
+        place = f"ModelConfig {step.text}, which was not found"
+        yield Grant(("model", step.text), CONVERSATIONS, "go to", (step,), target=place)
     for pod in profile.pods:
         yield from _list_pod_credentials(pod)
         # An agent's Pod has its conversations, and a proxy or a trace collector receives them.
@@ -219,7 +219,7 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
     for at, text in walk_fields(holder.value):
         if at[-2:] in (("substrate", "snapshotLocation"), ("snapshotPolicy", "location"), ("tools", "url")):
             place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
-            yield Grant(("state", place), CONVERSATIONS, f"go to {place}", (step_at(holder, *at),))
+            yield Grant(("state", place), CONVERSATIONS, "go to", (step_at(holder, *at),), target=place)
 
 
 def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
@@ -279,11 +279,11 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
         shown = connection.label if connection.label and place == host else shown
         for token in connection.tokens:
             verb = "go" if token == CONVERSATIONS else "goes"
-            yield Grant((token, place), token, f"{verb} to {shown}", path, guards=frozenset(guards))
+            yield Grant((token, place), token, f"{verb} to", path, guards=frozenset(guards), target=shown)
         for secret in connection.secrets:
             yield replace(
                 _give(secret, place),
-                text=f"goes to {shown}",
+                target=shown,
                 path=(secret.step, *path),
                 guards=frozenset(guards),
             )
@@ -294,7 +294,7 @@ def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:
 def _give(secret: SecretUse, place: str) -> Grant:
     extent = named_extent("key", secret.key)
     subject = secret.title if secret.key == ANY else f"{secret.title} (key {secret.key})"
-    return Grant((secret.title, place), subject, f"goes to {place}", (secret.step,), extent=extent)
+    return Grant((secret.title, place), subject, "goes to", (secret.step,), extent=extent, target=place)
 
 
 def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant]:
@@ -335,9 +335,11 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
             if name and (part := get_field(entry, "remoteRef", "property")):
                 name = f"{name} ({part})"
             name = name or ("the items that a search finds" if get_field(entry, "find") else "an item")
-            text = f"comes from {name} in {store.get('name') or producer.ref.kind}"
+            origin = f"{name} in {store.get('name') or producer.ref.kind}"
             path = tuple(step_at(document, "spec") for document in (producer, *stores))
-            yield Grant((secret.title, freeze([backend, item])), secret.title, text, path)
+            yield Grant(
+                (secret.title, freeze([backend, item])), secret.title, "comes from", path, target=origin
+            )
 
 
 @_shared
@@ -551,7 +553,8 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
         elif not _LOGGING.fullmatch(f"{name}={value}"):
             # The version of a package is like the tag of an image.
             unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}([a-z-][\w.]*)?|latest)(?=\s|$)", "", value)
-            yield _own(pod.name, (name, unversioned), _describe_setting(pod, name, value), step)
+            text, target = _describe_setting(pod, name, value)
+            yield replace(_own(pod.name, (name, unversioned), text, step), target=target)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
             if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(f"{name}="):
                 guards.add(Guard(name, step._replace(text=name)))
@@ -560,14 +563,14 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
     )
 
 
-def _describe_setting(pod: Pod, name: str, value: str) -> str:
-    """Word a setting. Its value is shown only if it is short and cannot be a credential."""
+def _describe_setting(pod: Pod, name: str, value: str) -> tuple[str, str]:
+    """Return a setting's `Grant.predicate`. It has the value only if it is short and cannot be a credential."""
     key = name.rpartition(" ")[2]
     # A short option may take a password, but what follows npx's `-y` is the package that runs.
     is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-[^\Wy]", key)
     if is_plain and pod_template(pod.document) and not must_hide(key, value):
-        return f"runs with {name} {format_command(value.split())}".strip()
-    return f"has a new value for {name}"
+        return "runs with", f"{name} {format_command(value.split())}".strip()
+    return "has a new value for", name
 
 
 def _list_privileges(pod: Pod) -> Iterator[Setting]:
@@ -704,9 +707,15 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
         subject = f"Service {namespace}/{target}".replace(" /", " ")
         note = _describe_guards(guards | proxy, target, environment)
         for path in sorted(paths):
-            text = f"can be reached through {way}" + (f" at {path}" if path[1:].endswith("/*") else "")
             yield Grant(
-                (namespace, target, way), subject, text, steps, path, guards=guards | proxy, note=note
+                (namespace, target, way),
+                subject,
+                "can be reached through",
+                steps,
+                path,
+                guards=guards | proxy,
+                target=f"{way} at {path}" if path[1:].endswith("/*") else way,
+                note=note,
             )
 
 
@@ -934,8 +943,8 @@ def _list_unknown_fields(document: Document, namespace: str) -> Iterator[Grant]:
     for at, value, item in list_unknown_fields(v0.as_v1alpha2(document)):
         step, path = step_at(document, *at), v0.format_pattern(at)
         setting = document.ref.kind, namespace, name, path, freeze([value, item])
-        text = f"has a setting whose effect is unknown in {path}"
-        yield Grant(setting, step.text, text, (step,), is_per_agent=name is None)
+        text = "has a setting whose effect is unknown in"
+        yield Grant(setting, step.text, text, (step,), is_per_agent=name is None, target=path)
 
 
 RULES: Final[Mapping[str, Callable[[Profile], Iterable[Grant]]]] = {

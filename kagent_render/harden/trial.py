@@ -11,8 +11,8 @@ from typing import Final
 
 import yaml
 
+from kagent_render.access.comparison import compare_access
 from kagent_render.access.evaluation import evaluate
-from kagent_render.access.findings import compare_access
 from kagent_render.access.powers import Accounts
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_names, format_permissions, format_scope

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from kagent_render.access.findings import Comparison
+from kagent_render.access.comparison import Comparison
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.powers import Account, Accounts, describe_role
 from kagent_render.access.profiles import Profile, ToolPower

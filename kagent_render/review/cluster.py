@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from kagent_render.access.comparison import compare_access
 from kagent_render.access.evaluation import Access, evaluate
-from kagent_render.access.findings import compare_access
 from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError

@@ -35,7 +35,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from kagent_render.access.findings import compare_access
+from kagent_render.access.comparison import compare_access
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import list_claim_errors
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, Severity

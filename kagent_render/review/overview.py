@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.access.findings import Comparison
+from kagent_render.access.comparison import Comparison
 from kagent_render.access.rbac import Rbac
 from kagent_render.access.report import format_names, format_permissions, format_tools
 from kagent_render.access.rules import CONVERSATIONS
@@ -468,8 +468,8 @@ def _explain_verdict(base: Side, head: Side, review: Review, comparison: Compari
             yield f"edits the unread {file.path} ({file.patch.summary})"
     if review.findings:
         return
-    if places := dict.fromkeys(grant.text for grant in comparison.reused if grant.subject == CONVERSATIONS):
-        yield f"more conversations {format_names(places)}, where those of another agent already went"
+    if places := dict.fromkeys(grant.target for grant in comparison.reused if grant.subject == CONVERSATIONS):
+        yield f"more conversations go to {format_names(places)}, where those of another agent already went"
     was_loose = _list_deployed(base, by_hand=True) - _list_deployed(base, by_hand=False)
     if started := was_loose & _list_deployed(head, by_hand=False):
         yield (

@@ -37,6 +37,11 @@ _SETTING: Final = re.compile(
     r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
+_NEXT_LINE_SETTING: Final = re.compile(
+    r"""[ -]*["']?(?P<name>[\w.-]+)["']?:( +#.*)?\s*\n +(?P<value>[^\s#{\[-]([^:]|:\S)*+)"""
+)
+"""A key and its scalar value on two lines, which is how formatters wrap a long value."""
+
 _VARIABLE: Final = re.compile(r'(?m)^variable +"(?P<name>[\w-]+)".*(\n(?!\S).*)*')
 _OPERATION: Final = re.compile(r"(?m)^( *)- (op|path|value):.*(\n\1  .*)*")
 """A Terraform variable, and an operation of a JSON patch. Any of their lines may name their value."""
@@ -85,6 +90,12 @@ def redact_settings(lines: Sequence[str]) -> list[str]:
             continue
         block_indent, text = None, checked
         arn = _ARN.search(checked)
+        if not arn and (wrapped := _NEXT_LINE_SETTING.fullmatch(f"{previous}\n{line}")):
+            name = (block_name or variable) if wrapped["name"] == "value" else wrapped["name"]
+            if must_hide(name, wrapped["value"].strip("\"' \r")):
+                block_indent = wrapped.start("name")
+                shown.append(f"{line[:indent]}(not shown)")
+                continue
         for setting in _SETTING.finditer(checked):
             if arn and arn.start() <= setting.start() < arn.end():
                 continue

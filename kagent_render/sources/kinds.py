@@ -1027,7 +1027,8 @@ class HelmSource(Source):
                 self.overrides[f"{name} {get_field(reference, 'valuesKey')}"] = name
             unit = [reference, None if is_credential else secrets]
             self._add_gap(error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit])
-        installation = [release.name, release.namespace, release.post_renderers]
+        patches = self.parent.overrides if self.parent and is_kustomization(self.path) else {}
+        installation = [release.name, release.namespace, release.post_renderers, *sorted(patches)]
         # If the output is unknown or uncertain, a change to any of these changes the gap.
         everything = [
             release.chart,
@@ -1060,8 +1061,7 @@ class HelmSource(Source):
             )
             return
         self.is_built = True
-        if self.parent and is_kustomization(self.path):
-            self.overrides |= self.parent.overrides
+        self.overrides |= patches
         for dependency, problem in self._build.missing:
             # Only the values that reach the missing subchart, or that enable it, can change what it deploys.
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]

@@ -139,6 +139,7 @@ GENERATED_VALUES = under(
 )
 ROLES_APP = files(roles=argo_application("roles", "roles"))
 MORE_ROLES = files(roles__admin=binding("more", "cluster-admin"))
+UNREAD_CHART = {"name": "kagent", "repo": "https://charts.invalid", "version": "1.0.0"}
 UI_URL = "http://kagent-ui.kagent.svc:8080"
 
 GAINS: dict[str, tuple[str, Json, Json]] = {
@@ -187,6 +188,21 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
             patches=[{"target": {"kind": "Agent"}, "patch": "- {op: remove, path: /spec/declarative/tools}"}]
         ),
         inflated(),
+    ),
+    "patch of an unread inflated chart dropped": (
+        "unread",
+        inflated(helmCharts=[UNREAD_CHART], patches=[{"target": {"kind": "Agent"}, "patch": "[]"}]),
+        inflated(helmCharts=[UNREAD_CHART]),
+    ),
+    "example of a route deployed": (
+        "exposure",
+        DEV | in_dev(BASE) | under("docs", route("ops/tools")),
+        in_dev(route("ops/tools")),
+    ),
+    "binding that a second Application repeats": (
+        "ability",
+        in_dev(BASE) | ROLES_APP | files(team=argo_application("team", "envs/dev"), roles__own=VIEW),
+        files(roles__own=VIEW | {"roleRef": ADMIN["roleRef"]}),
     ),
     "separator missing after kagent's release": (
         "unread",

@@ -93,7 +93,7 @@ def test_property_fails_without_the_output_rule(
     monkeypatch.setattr("kagent_render.review.diff.find_unreviewed", lambda *_: [])
     monkeypatch.setattr("kagent_render.pipeline.inventory.infer_projects", lambda *_: [])
     # The risk rules stop some of these as well, and would hide that the other rule is missing.
-    monkeypatch.setattr("kagent_render.access.findings.RULES", {})
+    monkeypatch.setattr("kagent_render.access.comparison.RULES", {})
     assert smuggled_grants(workspaces["ateapi/v1"], BYPASSES[bypass])
 
 
@@ -174,5 +174,5 @@ def test_property_fails_without_a_rule(
 ) -> None:
     monkeypatch.setattr(f"kagent_render.{rule}", lambda *_: result)
     # The risk rules stop some of these as well, and would hide that the other rule is missing.
-    monkeypatch.setattr("kagent_render.access.findings.RULES", {})
+    monkeypatch.setattr("kagent_render.access.comparison.RULES", {})
     assert smuggled_to_controller(project, base, [edit])

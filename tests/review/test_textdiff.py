@@ -143,3 +143,18 @@ def test_cloud_role_is_shown_but_not_a_password_beside_it() -> None:
     lines = [role, f"{role}, password: {fake_token('', 16)}"]
     assert redact_settings(lines)[0] == role
     assert fake_token("", 16)[:4] not in redact_settings(lines)[1]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "apiKey:\n  hunter2",
+        "- password: # rotated yearly\n    'correct horse\n    hunter2'",
+        "- name: DB_PASSWORD\n  value:\n    user:hunter2",
+    ],
+)
+def test_a_password_on_the_line_after_its_key_is_hidden(text: str) -> None:
+    rest = ["auth:", "  mode: trusted-proxy", "description:", "  Reads logs"]
+    shown = redact_settings([*text.split("\n"), *rest])
+    assert "hunter2" not in "".join(shown)
+    assert shown[-4:] == rest
