@@ -20,7 +20,7 @@ from kagent_render.manifests.objects import get_field, get_list, walk_fields, wa
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.parsing import parse_values
 from kagent_render.sources.references import is_agent, is_installation
-from kagent_render.sources.routes import MESH_ROOT, pod_template
+from kagent_render.sources.routes import MESH_ROOT, describe_pods, pod_template
 
 _GUARD_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
@@ -156,7 +156,11 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
         if chain[0].ref.kind == "Service" and get_field(chain[0].value, "spec", "selector"):
             hops = [hop for hop in hops if hop in chain or hop.ref.kind != "Service"]
         # If the Service is not in Git, any of the mesh policies in its namespace may select its Pods.
-        guards = read_guards(environment, hops, [] if inside else graph.routes.find(namespace, "mesh policy"))
+        guesses = graph.routes.find(namespace, "mesh policy")
+        for policy in graph.routes.find(MESH_ROOT, "mesh policy"):
+            if policy not in guesses and not get_field(policy.value, "spec", "selector"):
+                guesses.append(policy)
+        guards = read_guards(environment, hops, [] if inside else guesses)
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
         for document in chain:
             for setting in _list_settings(document, environment):
@@ -271,9 +275,8 @@ def read_guards(
     environment: Environment, hops: Sequence[Document], guesses: Sequence[Document] = ()
 ) -> frozenset[Guard]:
     """Return what restricts the requests that pass through some objects, and the policies that may."""
-    guards, by_hop = set(), [[policy] for policy in guesses]
+    guards = set()
     for hop in dict.fromkeys(hops):
-        by_hop.append(environment.graph.list_guards(hop))
         for name, value, step in _list_settings(hop, environment):
             shown = step._replace(text=f"{re.sub(r'[^ ]*/', '', name)} of {step.text}")
             if _ALLOWED_ADDRESSES.fullmatch(name):
@@ -291,9 +294,9 @@ def read_guards(
         guards.update(_list_features(hop, ("spec", "policies")))
     # A policy that may not be deployed protects nothing that is.
     ignored = environment.assumed if environment.assumed.isdisjoint(hops) else set()
-    for found in by_hop:
+    for group, found in _group_policies(environment, hops, guesses):
         policies = [policy for policy in found if policy not in ignored and not _is_dry_run(policy)]
-        for guard in _read_policies(policies):
+        for guard in _read_policies(policies, group):
             policy = guard.step.document
             assert policy is not None
             # A mesh policy without a namespace may well be another application's.
@@ -302,12 +305,33 @@ def read_guards(
     return frozenset(_merge_allow_lists(guards))
 
 
+def _group_policies(
+    environment: Environment, hops: Sequence[Document], guesses: Sequence[Document]
+) -> Iterator[tuple[str, list[Document]]]:
+    """Yield each set of policies that may act together, with a name by which it is compared."""
+    yield "Pods", list(guesses)
+    for policy in guesses:
+        yield freeze(get_field(policy.value, "spec", "selector")), [policy]
+    for hop in dict.fromkeys(hops):
+        policies = environment.graph.list_guards(hop)
+        name = f"Gateway {hop.ref.name}" if hop.ref.kind == "Gateway" else hop.ref.kind
+        name = "Pods" if describe_pods(hop) else name
+        yield name, policies
+        # An example in `docs/`, or another application's policy, must not make up for a weaker real one.
+        certain = []
+        for policy in policies:
+            is_deployed = environment.sources[policy].definition or not environment.sources[hop].definition
+            if policy.ref.namespace and is_deployed:
+                certain.append(policy)
+        yield f"{name} for certain", certain
+
+
 def _is_dry_run(policy: Document) -> bool:
     return bool(get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true")
 
 
-def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
-    """Yield the guards of one hop. Some of Istio's policies only have a meaning together.
+def _read_policies(policies: Sequence[Document], group: str) -> Iterator[Guard]:
+    """Yield the guards of one group. Some of Istio's policies only have a meaning together.
 
     See https://istio.io/latest/docs/concepts/security/.
     """
@@ -328,12 +352,15 @@ def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
         step = Step(f"rules of AuthorizationPolicy {names}", allowing[-1], ("spec", "rules"))
         sections = frozenset(name for policy in allowing for name in _list_sections(policy))
         yield Guard(
-            ("rules", sections), step, freeze([_NOBODY, *sorted(rules, key=freeze)]), checks_callers=checks
+            ("rules", group, sections),
+            step,
+            freeze([_NOBODY, *sorted(rules, key=freeze)]),
+            checks_callers=checks,
         )
-    yield from _read_mutual_tls(sorted(peers, key=_rank_scope))
+    yield from _read_mutual_tls(sorted(peers, key=_rank_scope), group)
 
 
-def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
+def _read_mutual_tls(policies: Sequence[Document], group: str) -> Iterator[Guard]:
     """Yield where callers need a certificate. The last policy that sets a mode decides."""
     modes: dict[str, object] = {}
     for policy in policies:
@@ -345,7 +372,10 @@ def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
     exceptions = freeze([_NOBODY, *open_ports])
     for port in modes.keys() - open_ports:
         yield Guard(
-            ("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions, checks_callers=False
+            ("mtls", group, port),
+            Step("mutual TLS", policies[-1], ("spec",)),
+            exceptions,
+            checks_callers=False,
         )
 
 
@@ -383,7 +413,8 @@ def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
         policy, at = guard.step.document, guard.step.field
         assert policy is not None
         action = get_field(policy.value, *at, "action") or get_field(policy.value, "spec", "action")
-        if at[-1] in ("authorization", "rules", "rbac") and str(action or "allow").lower() == "allow":
+        is_list = at[-1] in ("authorization", "rules", "rbac") and str(action or "allow").lower() == "allow"
+        if is_list and policy.ref.group != _ISTIO:  # `_read_policies` has combined Istio's.
             allow_lists.append(guard)
         else:
             yield guard

@@ -436,10 +436,11 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
             guards = frozenset(
                 Guard((name, value), Step(f"header {name}")) for name, value, _ in connection.headers
             )
+            # If Git shows its URL but not its Pods, another port may be another program.
+            is_hosted = server.origin.document and not server.pods
             text = f"is called at a URL on {_name_host(connection)}"
             yield Grant(
-                # Unless Git shows its Pods, another port may be another program.
-                ("url", url, "" if server.pods else _name_host(connection)),
+                ("url", url, _name_host(connection) if is_hosted else ""),
                 subject,
                 text if server.origin.document else "is not defined in Git",
                 path,

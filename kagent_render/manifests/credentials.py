@@ -33,6 +33,7 @@ _KNOWN_FORMATS: Final = re.compile(
       | gh[oprsu]_[A-Za-z0-9]{36,} | github_pat_[A-Za-z0-9_]{22,}
       | glpat-[A-Za-z0-9_-]{20,}
       | xox[abeoprs]-[A-Za-z0-9-]{10,} | xapp-[A-Za-z0-9-]{10,}
+      | hooks\.slack\.com/services/T\w+/B\w+/\w{20,}
       | AIza[0-9A-Za-z_-]{35} | ya29\.[0-9A-Za-z_-]{20,}    # Google
       | hf_[A-Za-z0-9]{30,} | npm_[A-Za-z0-9]{36} | gsk_[A-Za-z0-9]{40,}
       | eyJ[A-Za-z0-9_-]{10,1000}\.eyJ[A-Za-z0-9_-]{10,1000}\.[A-Za-z0-9_-]{10}

@@ -63,8 +63,8 @@ def add_overview(review: Review, base: Side, head: Side, comparison: Comparison)
     if (review.findings[1:] or has_unnamed_edit) and not causes:
         causes += list(_describe_agents(old, new))[:2]
     # If all findings are in untouched files, a kustomization or a server's settings may be the cause.
-    is_unexplained = causes and not (review.subjects or review.unreviewed or review.unused)
-    if (files and not edited and not causes) or is_unexplained:
+    has_no_details = causes and not (review.subjects or review.unreviewed or review.unused)
+    if (files and not edited and not causes) or has_no_details:
         causes += [*_describe_kustomizations(base, head), *_describe_dependencies(review)][:2]
     causes += [*_describe_moves(comparison, review), *_describe_lost_secrets(base, head)]
     causes += [*_describe_new_guards(base, head), *_explain_verdict(base, head, review, comparison)]
@@ -425,7 +425,7 @@ def _describe_releases(base: Side, head: Side, review: Review) -> Iterator[str]:
 def _describe_effect(old: HelmSource, new: HelmSource, review: Review) -> str:
     """Say what new values do to a chart's output, unless the rest of the review shows it."""
     if old.overrides or new.overrides or any(gap.reason is Reason.ARTIFACT_FETCH_FAILED for gap in new.gaps):
-        return ""  # The values may act on a part that was not built.
+        return ""  # Unread values, patches or a missing subchart may change the outcome.
     before, after = ({found.ref: found.value for found in source.objects} for source in (old, new))
     edited = [ref for ref in before | after if before.get(ref) != after.get(ref)]
     if not edited:

@@ -34,17 +34,17 @@ REDACTED_LINE: Final = "(this line looks like a credential and is not shown)"
 Redactor = Callable[[Sequence[str]], list[str]]
 
 _SETTING: Final = re.compile(
-    r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(?=["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
+    r"""(?<![\w.-])(?P<name>[\w.-]++)\\?["']? *[:=] *(?=\\?["']?(?P<value>[^\s"',{\[][^\s"',}]*))"""
 )
 
-_NEXT_LINE_SETTING: Final = re.compile(
-    r"""[ -]*["']?(?P<name>[\w.-]+)["']?:( +#.*)?\s*\n +(?P<value>[^\s#{\[-]([^:]|:\S)*+)"""
-)
-"""A key and its scalar value on two lines, which is how formatters wrap a long value."""
+_YAML_KEY: Final = re.compile(r"""["']?(?P<name>[\w./-]+)["']?:(\s|$)""")
 
-_VARIABLE: Final = re.compile(r'(?m)^variable +"(?P<name>[\w-]+)".*(\n(?!\S).*)*')
-_OPERATION: Final = re.compile(r"(?m)^( *)- (op|path|value):.*(\n\1  .*)*")
-"""A Terraform variable, and an operation of a JSON patch. Any of their lines may name their value."""
+_BLOCKS: Final = (
+    re.compile(r'(?m)^variable +"(?P<name>[\w-]+)".*(\n(?!\S).*)*'),
+    re.compile(r"(?m)^( *)(set *\{|set_sensitive).*(\n\1 .*)*"),
+    re.compile(r"(?m)^( *)- (op|path|value):.*(\n\1  .*)*"),
+)
+"""A Terraform variable or Helm setting, and an item of a list. Any of their lines may name their value."""
 
 _LIST: Final = re.compile(r"""(?<![\w.-])(?P<name>[\w.-]++)["']? *[:=] *(\[(?P<items>[^\[\]{]*)|#|$)""")
 _ITEM: Final = re.compile(r"""\s*(- +["']?|["'])(?P<value>[^\s"'{-](?:[^"':]|:(?=\S))*+)["']?,?( +#.*)?""")
@@ -80,47 +80,76 @@ def config_diff(before: str, after: str, redact: Redactor | None = None) -> tupl
 
 def redact_settings(lines: Sequence[str]) -> list[str]:
     """Hide the values that may be secret in lines of YAML, JSON, HCL or shell."""
-    shown, variable, block_indent = [], "", None
+    shown, variable, block_indent, end_marker = [], "", None, ""
     without_queries = [URL_QUERY_VALUE.sub(r"\1(not shown)", line) for line in redact_lines(lines)]
-    rows = zip(("", *lines), lines, _hide_items(without_queries), _name_blocks(lines), strict=False)
-    for previous, line, checked, block_name in rows:
+    columns = _hide_items(without_queries), _name_blocks(lines), _name_parents(lines)
+    for previous, line, checked, block_name, parent in zip(("", *lines), lines, *columns, strict=False):
         indent = len(line) - len(line.lstrip())
-        if block_indent is not None and (indent > block_indent or not line.strip()):
+        if line.strip() == end_marker:
+            end_marker = ""
+        if end_marker or (block_indent is not None and (indent > block_indent or not line.strip())):
             shown.append(REDACTED_LINE)
             continue
         block_indent, text = None, checked
         arn = _ARN.search(checked)
-        if not arn and (wrapped := _NEXT_LINE_SETTING.fullmatch(f"{previous}\n{line}")):
-            name = (block_name or variable) if wrapped["name"] == "value" else wrapped["name"]
-            if must_hide(name, wrapped["value"].strip("\"' \r")):
-                block_indent = wrapped.start("name")
-                shown.append(f"{line[:indent]}(not shown)")
-                continue
+        # An environment variable or a Helm parameter has its name and its value in separate fields.
+        if not arn and _continues_secret((block_name or variable) if parent == "value" else parent, line):
+            shown.append(f"{line[:indent]}(not shown)")
+            continue
         for setting in _SETTING.finditer(checked):
             if arn and arn.start() <= setting.start() < arn.end():
                 continue
             name, value = setting["name"], setting["value"]
-            # An environment variable or a Helm parameter has its name and its value in separate fields.
-            variable = value if name == "name" else variable
-            names = {"value": (variable, block_name), "default": (name, block_name)}.get(name, (name,))
+            variable = value if name.rpartition(".")[2] == "name" else variable
+            names = [name]
+            if name.rpartition(".")[2] == "value":
+                names += [variable, block_name, parent]
+            elif name == "default":
+                names.append(block_name)
             if any(must_hide(candidate, value) for candidate in names):
-                block_indent = indent if value[0] in "|><" else None
+                block_indent = indent if value[0] in "|>" else None
+                if heredoc := re.match(r"""<<-?["']?(\w+)""", checked[setting.start("value") :]):
+                    end_marker = heredoc[1]
                 text = f"{checked[: setting.start('value')]}(not shown)"
                 break
         shown.append(_hide_flag_value(previous, text))
     return shown
 
 
+def _name_parents(lines: Sequence[str]) -> Iterator[str]:
+    """Yield the YAML key that each line is indented under. Templates and fragments cannot be parsed."""
+    open_keys = [(-1, "")]
+    for line in lines:
+        content = line.lstrip(" -")
+        column = len(line) - len(content)
+        while content.strip()[:1] not in ("", "#") and open_keys[-1][0] >= column:
+            open_keys.pop()
+        yield open_keys[-1][1]
+        if key := _YAML_KEY.match(content):
+            open_keys.append((column, key["name"]))
+
+
+def _continues_secret(key: str, line: str) -> bool:
+    """Return whether a line holds the secret value of an earlier key, as when a formatter wraps it."""
+    content = line.partition(" #")[0].strip()
+    if not key or not content or content[0] in "#-{}[]" or _YAML_KEY.match(content):
+        return False
+    # One word is enough to judge, and keeps the lines of a prompt from counting as one random value.
+    return must_hide(key, content.split()[0].strip("\"'"))
+
+
 def _name_blocks(lines: Sequence[str]) -> list[str]:
-    """Return, for each line, the name of the Terraform variable or patched field that it belongs to."""
+    """Return, for each line, the name of the variable, setting or patched field that it belongs to."""
     text, names = "\n".join(lines), [""] * len(lines)
-    for block in (*_VARIABLE.finditer(text), *_OPERATION.finditer(text)):
-        field = re.search(r"path: \S*/([\w.-]+)", block[0])
-        name = block.groupdict().get("name") or (field[1] if field else "")
-        if re.search(r"sensitive *= *true", block[0]):
-            name = "password"
-        first, count = text.count("\n", 0, block.start()), block[0].count("\n") + 1
-        names[first : first + count] = [name] * count
+    for pattern in _BLOCKS:
+        for block in pattern.finditer(text):
+            field = re.search(r"path: \S*/([\w.-]+)", block[0])
+            field = field or re.search(r"""\bname *[:=] *["']?([\w.-]+)""", block[0])
+            name = block.groupdict().get("name") or (field[1] if field else "")
+            if re.search(r"sensitive *= *true|set_sensitive", block[0]):
+                name = "password"
+            first, count = text.count("\n", 0, block.start()), block[0].count("\n") + 1
+            names[first : first + count] = [name] * count
     return names
 
 
@@ -158,9 +187,11 @@ def _hide_items(lines: Sequence[str]) -> Iterator[str]:
 
 def _hide_flag_value(previous: str, line: str) -> str:
     """Cut a line at the value of a flag such as `--password`, which may be on the previous line."""
+    if "--password-stdin" in line and "|" in line:
+        return f"(not shown) |{line.rpartition('|')[2]}"
     for flag in _FLAG.finditer(f"{previous}\n{line}"):
         start = flag.start("value") - len(previous) - 1
-        if start >= 0 and must_hide(flag["name"], flag["value"]):
+        if start >= 0 and not flag["name"].endswith("-stdin") and must_hide(flag["name"], flag["value"]):
             return f"{line[:start]}(not shown)"
     return line
 

@@ -96,8 +96,9 @@ def diff_file(base: Side, head: Side, path: str) -> Patch:
     is_secret = path in base.inventory.secret_files or path in head.inventory.secret_files
     if is_secret or not _SOURCE_FILE.search(path):
         return Patch("", kind, note="the file may hold secrets, so it is not shown" if old != new else "")
+    # A template expression or an unusual line break could turn a comment into content.
     if (
-        path.endswith(".yaml")
+        path.endswith((".yaml", ".yml"))
         and not re.search(rb"(?m)^\s*[^#\s]|\{\{|[^ -~\n]", old + b"\n" + new)
         and old != new
     ):
@@ -106,7 +107,7 @@ def diff_file(base: Side, head: Side, path: str) -> Patch:
         old.decode(errors="replace"), new.decode(errors="replace"), partial(_hide_secrets, path)
     )
     if kind is ChangeKind.ADDED and (origin := _find_origin(base, head, path)):
-        patch = replace(patch, summary=f"replaces {origin}, which defined the same objects")
+        patch = replace(patch, summary=f"replaces {origin}, whose objects had the same names")
     return replace(patch, kind=kind)
 
 

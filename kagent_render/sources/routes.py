@@ -109,6 +109,8 @@ def describe_pods(document: Document) -> Mapping[str, object]:
         return pod_template(document)
     name = document.ref.name
     labels = {"app": "kagent", "kagent": name, "app.kubernetes.io/name": name}
+    for variant in ("declarative", "byo"):
+        labels = {**as_mapping(get_field(document.value, "spec", variant, "deployment", "labels")), **labels}
     return {"metadata": {"labels": {**labels, "app.kubernetes.io/managed-by": "kagent"}}}
 
 

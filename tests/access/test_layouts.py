@@ -13,11 +13,15 @@ from tests.access.scenarios import (
     Scenario,
     argo,
     argo_application,
+    callers,
     custom,
     environments,
     files,
     flux_clusters,
     in_dev,
+    kmcp,
+    mesh_rules,
+    mutual_tls,
     policy,
     rewritten,
     route,
@@ -115,6 +119,11 @@ def self_managed(*more: str) -> Json:
     )
 
 
+def for_pods(part: str, *allowed: str) -> Json:
+    return mesh_rules(callers(*allowed), name=part, selector={"matchLabels": {"part": part}})
+
+
+MESH_WIDE = rewritten(mesh_rules(callers("a")), ops="istio-system")
 DEV = flux_clusters(dev="dev")
 SETTINGS = {"kind": "ConfigMap", "name": "settings"}
 SECRET_VALUES = SETTINGS | {"kind": "Secret"}
@@ -193,6 +202,43 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         "unread",
         inflated(helmCharts=[UNREAD_CHART], patches=[{"target": {"kind": "Agent"}, "patch": "[]"}]),
         inflated(helmCharts=[UNREAD_CHART]),
+    ),
+    "more callers beside an example that admits all": (
+        "exposure",
+        DEV | in_dev(BASE | mesh_rules(callers("a"))) | under("docs", mesh_rules({}, name="debug")),
+        in_dev(mesh_rules(callers("a", "b"))),
+    ),
+    "more callers in a policy that is applied by hand": (
+        "exposure",
+        DEV | in_dev(BASE | mesh_rules(name="deny")) | mesh_rules(callers("a")),
+        mesh_rules(callers("a", "b")),
+    ),
+    "mutual TLS dropped beside another application's": (
+        "exposure",
+        BASE
+        | mutual_tls("ops")
+        | under("shop", rewritten(mutual_tls("x"), **{"namespace: x": "labels: {}"})),
+        mutual_tls("ops", "PERMISSIVE"),
+    ),
+    "mesh-wide policy dropped in front of an unread chart": (
+        "exposure",
+        route() | MESH_WIDE,
+        dict.fromkeys(MESH_WIDE),
+    ),
+    "policy dropped beside another, in front of an unread chart": (
+        "exposure",
+        route("ops/kagent-ui") | for_pods("ui", "a") | for_pods("blog", "a"),
+        dict.fromkeys(for_pods("ui")),
+    ),
+    "policy added in front of an unread chart": (
+        "exposure",
+        route("ops/kagent-ui") | mesh_rules(name="deny"),
+        for_pods("ui", "a"),
+    ),
+    "policy for an agent's own label": (
+        "exposure",
+        BASE | files(agent=agent(deployment={"labels": {"part": "sre"}})) | mesh_rules(name="deny"),
+        for_pods("sre", "a"),
     ),
     "example of a route deployed": (
         "exposure",
@@ -326,6 +372,15 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
 """The rule that each edit fails, the files before it, and the edit."""
 
 ROUTINE: dict[str, Scenario] = {
+    "server deleted while an agent still names it": (BASE | kmcp(), {"server.yaml": None}),
+    "fewer callers in front of an unread chart": (
+        route("ops/kagent-ui") | mesh_rules(name="deny") | for_pods("ui", "a", "b"),
+        for_pods("ui", "a"),
+    ),
+    "default denial behind a gateway's allow list": (
+        BASE | route("ops/tools") | rewritten(policy(authorization={"rules": []}), kagent="ops"),
+        mesh_rules(name="deny"),
+    ),
     "base turned off": (DEV | base("web", NOTES) | base("team", BASE) | picks("web", "team"), picks("web")),
     "tunnel's other host": (
         BASE | downloaded("tunnel", ingress=[{"service": UI_URL}]),

@@ -151,9 +151,21 @@ def test_cloud_role_is_shown_but_not_a_password_beside_it() -> None:
         "apiKey:\n  hunter2",
         "- password: # rotated yearly\n    'correct horse\n    hunter2'",
         "- name: DB_PASSWORD\n  value:\n    user:hunter2",
+        "example.com/token: &shared\n# rotated in May\n  hunter2 # TODO: rotate",
+        "password: !!binary |\n  hunter2",
+        'password: "first part\n  hunter2"',
+        "password:\n  value: hunter2",
+        "- value: hunter2\n  name: DB_PASSWORD",
+        'set {\n  value = "hunter2"\n  name = "openAI.apiKey"\n}',
+        'set_sensitive {\n  name = "database.url"\n  value = "hunter2"\n}',
+        "  token = <<EOT\nhunter2\nEOT",
+        "--set env[0].name=DB_PASSWORD \\\n--set env[0].value=hunter2",
+        r'--set-json "db={\"password\":\"hunter2\"}"',
+        "echo hunter2 | helm registry login --password-stdin",
+        f"slack: https://hooks.slack.com/services/T0/B0/{'hunter2' * 3}",
     ],
 )
-def test_a_password_on_the_line_after_its_key_is_hidden(text: str) -> None:
+def test_a_password_is_hidden_wherever_its_name_is(text: str) -> None:
     rest = ["auth:", "  mode: trusted-proxy", "description:", "  Reads logs"]
     shown = redact_settings([*text.split("\n"), *rest])
     assert "hunter2" not in "".join(shown)
