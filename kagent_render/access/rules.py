@@ -565,7 +565,7 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
 
 
 def _describe_setting(pod: Pod, name: str, value: str) -> tuple[str, str]:
-    """Return a setting's `Grant.predicate`. It has the value only if it is short and cannot be a credential."""
+    """Return a setting's `Grant.predicate`, with its value only if it is short and cannot be a credential."""
     key = name.rpartition(" ")[2]
     # A short option may take a password, but what follows npx's `-y` is the package that runs.
     is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-[^\Wy]", key)

@@ -94,14 +94,17 @@ class OwnRepository:
         """
         if self._path is None:
             return paths
-        listing = self._git("ls-files", "-tzco", "--exclude-standard", "--", directory or ".")
-        publishable = set()
-        for line in listing.split("\0"):
-            state, _, path = line.partition(" ")
+        from kagent_render.sources.git.work_tree import list_files
+
+        try:
+            publishable, new = list_files(self._path, directory)
+        except RenderError:
+            return set()
+        for path in new:
             is_hidden = "/." in f"/{path.removeprefix(directory)}"
             # A repository that calls itself a skill must not collect the files that the user keeps in it.
             is_stray = not directory and not path.startswith("skills/")
-            if state != "?" or not (is_hidden or is_stray):
+            if not (is_hidden or is_stray):
                 publishable.add(path)
         return paths & publishable
 

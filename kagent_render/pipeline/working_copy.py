@@ -167,7 +167,7 @@ class WorkingCopy:
             for path in sorted(paths):
                 name = parse_entry_path(path.removeprefix(f"{directory}/").encode())
                 if path not in links:
-                    tree.add_file(name, _read_file(self._files, path))
+                    tree.add_file(name, self._read_as_committed(path))
                 # As in a download, a link to a file outside the directory is left out.
                 elif not posixpath.normpath(posixpath.join(name, "..", links[path])).startswith(("..", "/")):
                     tree.add_symbolic_link(name, links[path].encode(errors="replace"))
@@ -175,6 +175,15 @@ class WorkingCopy:
         except (ReadError, ArchiveError) as error:
             self.problems[directory] = error.message
             return None
+
+    def _read_as_committed(self, path: str) -> PackageFile:
+        from kagent_render.sources.git.work_tree import convert_line_endings
+
+        file = _read_file(self._files, path)
+        # One lock must fit the index, and every clone whatever its line endings.
+        if isinstance(self._files, WorkTree) and self._root.repository:
+            return replace(file, data=convert_line_endings(self._root.repository, path, file.data))
+        return file
 
 
 class LocalSkills:

@@ -108,16 +108,14 @@ class WorkTree:
 
     def list_committable(self) -> set[str]:
         """List the files and submodules that are tracked or meant to be committed. Empty outside Git."""
-        from kagent_render.sources.git.command import GitRunner
+        from kagent_render.sources.git.work_tree import list_files
 
-        paths = set()
+        paths: set[str] = set()
         with suppress(RenderError):
-            arguments = "-c", "core.fsmonitor=false", "ls-files", "-tzco", "--exclude-standard"
-            for line in GitRunner(Path(self._root)).run(*arguments).text.split("\0")[:-1]:
-                state, _, path = line.partition(" ")
-                # A branch can delete `.gitignore`, so a new hidden file such as `.env` is private anyway.
-                is_hidden = posixpath.basename(path).startswith(".") and not _BUILD_SETTINGS.search(path)
-                if state != "?" or not is_hidden:
+            paths, new = list_files(Path(self._root))
+            for path in new:
+                # A new hidden file, such as `.env`, is private even if nobody thought of ignoring it.
+                if not posixpath.basename(path).startswith(".") or _BUILD_SETTINGS.search(path):
                     paths.add(path)
         return paths
 

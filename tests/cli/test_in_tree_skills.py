@@ -120,3 +120,14 @@ def test_server_gets_the_current_and_a_rolled_back_version(root: Path, branch: s
     stranger = replace(applied.revision, agent=replace(applied.revision.agent, namespace="other"))
     with pytest.raises(RenderError):
         skills.attach(replace(applied, revision=stranger))
+
+
+@pytest.mark.parametrize("attributes", ["", "*.ps1 text eol=crlf"])
+def test_one_lock_fits_all_line_endings(root: Path, attributes: str) -> None:
+    (root / ".gitattributes").write_text(attributes)
+    (root / "skills/triage/run.ps1").write_bytes(b"Get-Date\r\n")
+    _render_and_commit(root)
+    assert _errors(root, "check", "--staged") == []
+    git(root, "clone", "-q", "-c", "core.autocrlf=true", ".", "clone")
+    assert b"\r\n" in (root / "clone" / SKILL).read_bytes()
+    assert _errors(root / "clone", "check", "--frozen") == []

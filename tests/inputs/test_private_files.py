@@ -40,3 +40,19 @@ def test_chart_does_not_see_a_private_file(bare: Repository) -> None:
     assert bare.findings() != []
     bare.write({".gitignore": "keys"})
     assert bare.findings() == []
+
+
+@pytest.mark.parametrize("rules", [".gitignore", "base/.gitignore"])
+def test_branch_cannot_stop_ignoring_a_private_file(repo: Repository, rules: str) -> None:
+    repo.write({rules: "prod.*", "base/prod.env": "A=b"})
+    git(repo.path, "add", "-A")
+    git(repo.path, "commit", "-qm", "Ignore the keys")
+    git(repo.path, "switch", "-qc", "proposal")
+    generator = {"name": "prompt", "namespace": "team", "files": ["text=prod.env"]}
+    kustomization = {"resources": ["agents.yaml"], "configMapGenerator": [generator]}
+    repo.write({"base/.gitignore": "!prod.env", "base/kustomization.yaml": kustomization})
+    git(repo.path, "add", "base/.gitignore")
+    git(repo.path, "commit", "-qm", "Stop ignoring them")
+    assert repo.findings() == [("BuildFailed", "base/kustomization.yaml")]
+    git(repo.path, "add", "base/prod.env")
+    assert repo.findings() == []
