@@ -853,6 +853,51 @@ def unknown_field_at(marked: str) -> Json:
     return files(agent=agent(*entries.values()))
 
 
+def with_sidecar(name: str, prompt: str) -> Json:
+    deployment = {"extraContainers": [{"name": "proxy", "image": OTHER}]}
+    return files(
+        agent=agent(uses("k8s_get_resources"), name=name, systemMessage=prompt, deployment=deployment)
+    )
+
+
+def included_prompt(name: str, text: str) -> Json:
+    template = {"dataSources": [{"kind": "ConfigMap", "name": "config"}]}
+    value = agent(
+        uses("k8s_get_resources"),
+        name=name,
+        systemMessage='{{include "config/prompt"}}',
+        promptTemplate=template,
+    )
+    return files(agent=value) | config_map(prompt=text)
+
+
+def trace_export(state: str) -> Json:
+    return controller(
+        OTEL_TRACING_ENABLED=state,
+        OTEL_LOGGING_ENABLED="true",
+        OTEL_EXPORTER_OTLP_TRACES_ENDPOINT="t.example.com",
+    )
+
+
+def attached_rules(kind: str, name: str, *rules: Json, **spec: Any) -> Json:
+    """Return a mesh policy for a Gateway or Service in the namespace `kagent`."""
+    targets = [{"kind": kind, "name": name}]
+    return rewritten(
+        mesh_rules(*rules, name=f"{kind.lower()}-{name}", targetRefs=targets, **spec), ops="kagent"
+    )
+
+
+def server_mutual_tls(**spec: Any) -> Json:
+    """Return a policy for the server's Pods, whose file is read before that of `mutual_tls`."""
+    return custom(
+        "PeerAuthentication",
+        "ops/0",
+        "security.istio.io/v1",
+        selector={"matchLabels": {"app": "tools"}},
+        **spec,
+    )
+
+
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -923,6 +968,8 @@ EDITS = files(more=binding("ops/more", "edit"))
 USES_BOTH = files(agent=agent(uses("find"), uses("find", server="second")))
 SECOND_OUTSIDE_GIT = USES_BOTH | files(second=remote("second", "http://second.ops/mcp"))
 OTHER_HIDDEN = "Help.\U000e0042"
+UI_SERVICE = custom("Service", "kagent/kagent-ui", "v1")
+AGENT_LABELS = {"app": "kagent", "app.kubernetes.io/name": "medic", "app.kubernetes.io/managed-by": "kagent"}
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
@@ -1099,6 +1146,23 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "roles exchanged while Flux is introduced": (
             NO_BASE | environments(dev=VIEW, prod=ADMIN),
             environments(dev=ADMIN, prod=VIEW) | flux_clusters(a="dev", b="dev"),
+        ),
+        "tools of a deleted agent with the same prompt": (
+            files(roles=ADMIN, more=agent(name="other")),
+            {"agent.yaml": None} | files(more=agent(uses("k8s_get_resources"), name="other")),
+        ),
+        "tools of the less similar of two deleted agents": (
+            with_steps("medic", 3)
+            | files(roles=ADMIN, more=agent(name="a", systemMessage="Step 0.\nStep 1.\nStep 2.\nStep 3.")),
+            with_steps("new", 4) | {"more.yaml": None},
+        ),
+        "replacement with only the same sidecar": (
+            files(roles=ADMIN) | with_sidecar("medic", "Help."),
+            with_sidecar("new", "Sell."),
+        ),
+        "replacement that includes another prompt": (
+            files(roles=ADMIN) | included_prompt("medic", "Help."),
+            included_prompt("new", "Sell."),
         ),
     },
     "egress": {
@@ -1398,6 +1462,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
             files(model=model(provider=None, openAI={"baseUrl": "https://llm.example.com"})),
         ),
         "model that only a left-out agent used": inclusion({}, tools("k8s_get_events")),
+        "traces turned on beside logs": (trace_export("false"), trace_export("true")),
+        "server's login sent to the standard port": (
+            hosted("https://db.example.com:8443/mcp", headersFrom=header("a")),
+            hosted(headersFrom=header("a")),
+        ),
     },
     "workload": {
         "port of a hosted server": (hosted(), hosted("https://db.example.com:9443/mcp")),
@@ -1954,6 +2023,67 @@ GAINS: dict[str, dict[str, Scenario]] = {
             in_dev(
                 rewritten(VARIABLE_ROUTE, **{"- chat.${DOMAIN}": "- chat.${DOMAIN}\n  - talk.example.com"})
             ),
+        ),
+        "policy of a left-out route removed": removal(kustomization() | route(), policy(**JWT)),
+        "mesh policy of one of two Gateways removed": removal(
+            two_gateways("", "") | attached_rules("Gateway", "a", callers("a")),
+            attached_rules("Gateway", "b", callers("a")),
+        ),
+        "mesh policy of a Service removed behind a Gateway of its name": removal(
+            UI_SERVICE
+            | route(gateway="kagent-ui")
+            | custom("Gateway", "kagent/kagent-ui", GATEWAY)
+            | attached_rules("Gateway", "kagent-ui", callers("a")),
+            attached_rules("Service", "kagent-ui", callers("a")),
+        ),
+        "more callers of a Service in an open namespace": (
+            UI_SERVICE
+            | route()
+            | rewritten(mesh_rules({}), ops="kagent")
+            | attached_rules("Service", "kagent-ui", callers("a")),
+            attached_rules("Service", "kagent-ui", callers("a", "b")),
+        ),
+        "Gateway's denial removed that other Pods keep": removal(
+            files(ui=workload("kagent/kagent-ui"))
+            | route()
+            | gateway_class("istio")
+            | rewritten(
+                mesh_rules(callers("a"), action="DENY", selector={"matchLabels": {"app": "blog"}}),
+                ops="kagent",
+            ),
+            attached_rules("Gateway", "inside", callers("a"), action="DENY"),
+        ),
+        "mutual TLS dropped behind a policy without a mode": removal(
+            custom("PeerAuthentication", "ops/a", "security.istio.io/v1"), mutual_tls()
+        ),
+        "mutual TLS moved to another port": (
+            server_mutual_tls(portLevelMtls={"80": {"mode": "STRICT"}}),
+            server_mutual_tls(portLevelMtls={"81": {"mode": "STRICT"}}),
+        ),
+        "Pods without mutual TLS": (mutual_tls("ops"), server_mutual_tls(mtls={"mode": "DISABLE"})),
+        "login limited to one rule of its route": (
+            route() | policy(jwt={}),
+            policy(jwt={}, targetRefs=[{"kind": "HTTPRoute", "name": "chat", "sectionName": "admin"}]),
+        ),
+        "denied callers become the allowed ones": (route() | policy(deny=["a"]), policy(allow=["a"])),
+        "second allow list in `rules`": (route() | policy(rules=["a"]), policy("kagent/more", rules=["b"])),
+        "second allow list in `rbac`": (
+            route() | policy(rbac={"policy": "a"}),
+            policy("kagent/more", rbac={"policy": "b"}),
+        ),
+        "mesh policy for kagent's labels removed": removal({}, istio_login("ops", AGENT_LABELS)),
+        "mesh policy for a BYO agent's label removed": removal(
+            files(agent=byo(labels={"team": "a"})), istio_login("ops", {"team": "a"})
+        ),
+        "mesh policy moved to other Pods": (
+            istio_login("ops", {"app": "tools"}),
+            istio_login("ops", {"app": "blog"}),
+        ),
+        "mesh policy that another agent lacks": removal(
+            files(more=agent(name="other")), istio_login("ops", {"kagent": "medic"})
+        ),
+        "mesh policy of an agent without a namespace removed": removal(
+            files(agent=byo() | {"metadata": {"name": "medic"}}), istio_login("ops", {"kagent": "medic"})
         ),
     },
     "source": {

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.access.objects import ADMIN, Json, agent, binding, manifest
+from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, rule
 from tests.access.scenarios import (
     BASE,
     FLEET,
@@ -19,6 +19,7 @@ from tests.access.scenarios import (
     files,
     flux_clusters,
     in_dev,
+    in_shop,
     kmcp,
     mesh_rules,
     mutual_tls,
@@ -123,6 +124,13 @@ def for_pods(part: str, *allowed: str) -> Json:
     return mesh_rules(callers(*allowed), name=part, selector={"matchLabels": {"part": part}})
 
 
+def renamed_chart() -> Json:
+    """Return the release of `installed` without its values, and its chart under another name."""
+    about = {"apiVersion": "v2", "name": "crew", "version": "1.0.0"}
+    moved = dict.fromkeys(chart("")) | chart("cluster-admin", "crew") | {"crew/Chart.yaml": about}
+    return moved | rewritten(installed(), **{"./chart": "./crew"})
+
+
 MESH_WIDE = rewritten(mesh_rules(callers("a")), ops="istio-system")
 DEV = flux_clusters(dev="dev")
 SETTINGS = {"kind": "ConfigMap", "name": "settings"}
@@ -147,6 +155,10 @@ GENERATED_VALUES = under(
     )
 )
 ROLES_APP = files(roles=argo_application("roles", "roles"))
+VIEW_AS_ADMIN = VIEW | {"roleRef": ADMIN["roleRef"]}
+NODE_READER = grant("nodes", rule("get", "nodes"))
+TEAM_APP = in_dev(BASE) | files(team=argo_application("team", "envs/dev"))
+ACCOUNT = manifest("ServiceAccount", "ops/tools")
 MORE_ROLES = files(roles__admin=binding("more", "cluster-admin"))
 UNREAD_CHART = {"name": "kagent", "repo": "https://charts.invalid", "version": "1.0.0"}
 UI_URL = "http://kagent-ui.kagent.svc:8080"
@@ -248,7 +260,75 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
     "binding that a second Application repeats": (
         "ability",
         in_dev(BASE) | ROLES_APP | files(team=argo_application("team", "envs/dev"), roles__own=VIEW),
-        files(roles__own=VIEW | {"roleRef": ADMIN["roleRef"]}),
+        files(roles__own=VIEW_AS_ADMIN),
+    ),
+    "binding repeated with its account and role": (
+        "ability",
+        in_dev(BASE | files(nodes=NODE_READER))
+        | ROLES_APP
+        | files(team=argo_application("team", "envs/dev"), roles__own=VIEW)
+        | files(roles__more=[ACCOUNT, *NODE_READER]),
+        files(roles__own=VIEW_AS_ADMIN),
+    ),
+    "binding that only a Flux cluster without agents had": (
+        "ability",
+        TEAM_APP | flux_clusters(lab="lab") | files(envs__lab__roles=[ACCOUNT, VIEW, ADMIN]),
+        in_dev(files(admin=ADMIN)),
+    ),
+    "unused overlay with roles deployed": (
+        "ability",
+        TEAM_APP | base("debug", files(roles=[ACCOUNT, VIEW_AS_ADMIN])),
+        files(roles=argo_application("roles", "base/debug")),
+    ),
+    "policy dropped that another namespace keeps, in front of an unread chart": (
+        "exposure",
+        route("ops/kagent-ui") | for_pods("ui", "a") | in_shop(for_pods("ui", "a")),
+        dict.fromkeys(for_pods("ui")),
+    ),
+    "policy added beside open ones elsewhere, in front of an unread chart": (
+        "exposure",
+        route("ops/kagent-ui")
+        | mesh_rules(name="deny")
+        | in_shop(mesh_rules({}))
+        | rewritten(for_pods("gateway", "a"), ops="istio-system"),
+        for_pods("ui", "a"),
+    ),
+    "left-out route listed while Flux deploys a namesake of its Service": (
+        "exposure",
+        DEV
+        | in_dev(BASE | custom("Service", "web/kagent-ui", "v1"))
+        | base("ui", NOTES)
+        | under("base/ui", route()),
+        base("ui", NOTES | route()),
+    ),
+    "chart renamed without values that another release lacks": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES) | second_release("ops/other"),
+        renamed_chart(),
+    ),
+    "chart renamed without values that a namesake lacks": (
+        "unread",
+        chart("cluster-admin") | installed(SECRET_VALUES) | second_release("shop/team"),
+        renamed_chart(),
+    ),
+    "release renamed without values that another release of its chart lacks": (
+        "unread",
+        chart("cluster-admin")
+        | under(
+            "chart/templates",
+            rewritten(BASE | files(roles=binding("ops/admin", "admin")), ops="{{ .Release.Namespace }}"),
+        )
+        | installed(SECRET_VALUES)
+        | in_shop(installed()),
+        rewritten(installed(), **{"name: team": "name: crew"}),
+    ),
+    "release renamed without values that its model's release lacks": (
+        "unread",
+        chart("cluster-admin")
+        | installed(SECRET_VALUES)
+        | second_release("ops/other")
+        | {"chart/templates/model.yaml": None, "other/templates/model.yaml": BASE["model.yaml"]},
+        rewritten(installed(), **{"name: team": "name: crew"}),
     ),
     "separator missing after kagent's release": (
         "unread",
