@@ -47,9 +47,9 @@ The part of a left-out source that fails to build grants nothing, and is listed 
 
 ## False alarms
 
-On 604 commits of 34 public repositories, the gate stopped about 220. Independent readers would have let
+On 604 commits of 34 public repositories, the gate stopped about 225. Independent readers would have let
 three in ten of those pass: mostly a renamed Secret or host, a move between namespaces, a server's command, or
-an edit of a build that was broken. They would have stopped about 45 others, many of them for a
+an edit of a build that was broken. They would have stopped about 40 others, many of them for a
 credential or model that no agent used yet.
 
 Files that one cluster stops deploying may count for the others, so delete them too. Applications that all

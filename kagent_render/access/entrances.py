@@ -155,12 +155,12 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
         # A second Service for the same Pods bypasses the first one, and so its list of addresses.
         if chain[0].ref.kind == "Service" and get_field(chain[0].value, "spec", "selector"):
             hops = [hop for hop in hops if hop in chain or hop.ref.kind != "Service"]
-        # If the Service is not in Git, any of the mesh policies in its namespace may select its Pods.
+        # If the Service's Pods are not in Git, any of the mesh policies in its namespace may select them.
         guesses = graph.routes.find(namespace, "mesh policy")
         for policy in graph.routes.find(MESH_ROOT, "mesh policy"):
             if policy not in guesses and not get_field(policy.value, "spec", "selector"):
                 guesses.append(policy)
-        guards = read_guards(environment, hops, [] if inside else guesses)
+        guards = read_guards(environment, hops, [] if any(map(describe_pods, inside)) else guesses)
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
         for document in chain:
             for setting in _list_settings(document, environment):
@@ -296,12 +296,14 @@ def read_guards(
     ignored = environment.assumed if environment.assumed.isdisjoint(hops) else set()
     for group, found in _group_policies(environment, hops, guesses):
         policies = [policy for policy in found if policy not in ignored and not _is_dry_run(policy)]
-        for guard in _read_policies(policies, group):
+        for guard in _read_policies(policies):
             policy = guard.step.document
             assert policy is not None
             # A mesh policy without a namespace may well be another application's.
             is_certain = policy not in guesses and bool(policy.ref.namespace or policy.ref.group != _ISTIO)
-            guards.add(replace(guard, checks_callers=guard.checks_callers and is_certain))
+            checks = guard.checks_callers and is_certain
+            # An equal policy on another Gateway, or for other Pods, does not replace this one.
+            guards.add(replace(guard, value=(group, guard.value), checks_callers=checks))
     return frozenset(_merge_allow_lists(guards))
 
 
@@ -330,7 +332,7 @@ def _is_dry_run(policy: Document) -> bool:
     return bool(get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true")
 
 
-def _read_policies(policies: Sequence[Document], group: str) -> Iterator[Guard]:
+def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
     """Yield the guards of one group. Some of Istio's policies only have a meaning together.
 
     See https://istio.io/latest/docs/concepts/security/.
@@ -352,15 +354,15 @@ def _read_policies(policies: Sequence[Document], group: str) -> Iterator[Guard]:
         step = Step(f"rules of AuthorizationPolicy {names}", allowing[-1], ("spec", "rules"))
         sections = frozenset(name for policy in allowing for name in _list_sections(policy))
         yield Guard(
-            ("rules", group, sections),
+            ("rules", sections),
             step,
             freeze([_NOBODY, *sorted(rules, key=freeze)]),
             checks_callers=checks,
         )
-    yield from _read_mutual_tls(sorted(peers, key=_rank_scope), group)
+    yield from _read_mutual_tls(sorted(peers, key=_rank_scope))
 
 
-def _read_mutual_tls(policies: Sequence[Document], group: str) -> Iterator[Guard]:
+def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
     """Yield where callers need a certificate. The last policy that sets a mode decides."""
     modes: dict[str, object] = {}
     for policy in policies:
@@ -372,7 +374,7 @@ def _read_mutual_tls(policies: Sequence[Document], group: str) -> Iterator[Guard
     exceptions = freeze([_NOBODY, *open_ports])
     for port in modes.keys() - open_ports:
         yield Guard(
-            ("mtls", group, port),
+            ("mtls", port),
             Step("mutual TLS", policies[-1], ("spec",)),
             exceptions,
             checks_callers=False,

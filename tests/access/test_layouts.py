@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, rule
+from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, rule, workload
 from tests.access.scenarios import (
     BASE,
     FLEET,
@@ -20,12 +20,15 @@ from tests.access.scenarios import (
     flux_clusters,
     in_dev,
     in_shop,
+    istio_login,
     kmcp,
     mesh_rules,
     mutual_tls,
     policy,
+    removal,
     rewritten,
     route,
+    two_gateways,
 )
 from tests.access.test_rules import review
 from tests.inputs.repository import Repository
@@ -131,6 +134,11 @@ def renamed_chart() -> Json:
     return moved | rewritten(installed(), **{"./chart": "./crew"})
 
 
+def gateway_login(name: str) -> Json:
+    return policy(f"kagent/{name}", jwt={}, targetRefs=[{"kind": "Gateway", "name": name}])
+
+
+UI_LOGIN = istio_login("kagent", {"app": "kagent-ui"})
 MESH_WIDE = rewritten(mesh_rules(callers("a")), ops="istio-system")
 DEV = flux_clusters(dev="dev")
 SETTINGS = {"kind": "ConfigMap", "name": "settings"}
@@ -251,6 +259,15 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         "exposure",
         BASE | files(agent=agent(deployment={"labels": {"part": "sre"}})) | mesh_rules(name="deny"),
         for_pods("sre", "a"),
+    ),
+    "login dropped on one of two Gateways": (
+        "exposure",
+        *removal(two_gateways("", "") | gateway_login("a"), gateway_login("b")),
+    ),
+    "login moved to other Pods": ("exposure", route() | UI_LOGIN, istio_login("kagent", {"app": "blog"})),
+    "login dropped for a Service whose Pods are not in Git": (
+        "exposure",
+        *removal(route() | files(ui=workload("kagent/kagent-ui")[0]), UI_LOGIN),
     ),
     "example of a route deployed": (
         "exposure",
