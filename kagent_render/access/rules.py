@@ -462,10 +462,15 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
         images.append((image_repository(runtime.image), step_at(profile.project.config, "spec", "images")))
     images += _list_controller_images(profile)
     for image, step in images:
-        if not _KAGENT_IMAGE.fullmatch(image):
-            yield Grant(
-                ("image", "", _name_repository(image)), "", f"runs code from {redact_url(image)}", (step,)
-            )
+        yield from _list_image_grants(image, step)
+
+
+@_shared
+def _list_image_grants(image: str, step: Step) -> Iterator[Grant]:
+    if not _KAGENT_IMAGE.fullmatch(image):
+        yield Grant(
+            ("image", "", _name_repository(image)), "", f"runs code from {redact_url(image)}", (step,)
+        )
 
 
 def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
@@ -677,6 +682,8 @@ def _list_exposure(profile: Profile) -> Iterator[Grant]:
     environment = profile.environment
     for namespace, name in profile.services:
         yield from _list_ways_in(namespace, name, environment)
+        if profile.document and not environment.graph.routes.find(namespace, "Service", name):
+            continue  # kagent creates the Service, which leads only to the agent's own Pod.
         route = environment.graph.routes.trace(f"{name}.{namespace}.svc", namespace)
         for workload, _ in route.accounts_by_workload:
             yield _grant_mesh_guards(f"Service {namespace}/{name}", workload, environment)
@@ -724,8 +731,10 @@ def _grant_mesh_guards(holder: str, workload: Document, environment: Environment
     """Return the policies for the Pods of a workload or agent. They also keep out callers in the cluster."""
     has_policies = environment.graph.routes.list_policies(workload, workload.ref.namespace or "")
     guards = read_guards(environment, [workload]) if has_policies else frozenset()
-    grant = _own(holder, "mesh", "", step_at(workload, "spec"))
-    return replace(grant, subject=holder or "the agent's Pod", guards=guards, is_only_guards=True)
+    subject, path = holder or "the agent's Pod", (step_at(workload, "spec"),)
+    return Grant(
+        (holder, "mesh"), subject, "", path, guards=guards, is_per_agent=not holder, is_only_guards=True
+    )
 
 
 def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:

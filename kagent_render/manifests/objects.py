@@ -7,7 +7,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
@@ -109,8 +109,7 @@ def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath =
 
 def is_input(document: Document) -> bool:
     """Return whether the renderer compiles or reports objects of this kind."""
-    ref = document.ref
-    return _is_input(ref.group, ref.kind) and bool(ref.group or ref.api_version == "v1")
+    return _is_input(document.ref.api_version, document.ref.kind)
 
 
 def is_primary(document: Document) -> bool:
@@ -132,10 +131,12 @@ def find_config_map_names(documents: Iterable[Document]) -> set[str]:
 def get_field(value: Any, *field: str | int) -> Any:
     """Return the value at a path of keys and list indexes in unvalidated data, or None if it is missing."""
     for key in field:
-        if isinstance(value, list):
-            value = value[key] if isinstance(key, int) and key < len(value) else None
+        if isinstance(value, dict):
+            value = value.get(key)
+        elif isinstance(value, list) and isinstance(key, int) and key < len(value):
+            value = value[key]
         else:
-            value = value.get(key) if isinstance(value, dict) else None
+            return None
     return value
 
 
@@ -159,9 +160,12 @@ def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPat
     """Yield the path and the text of every string in JSON-compatible data."""
     if isinstance(value, str):
         yield field, value
-    elif isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+    elif isinstance(value, dict):
+        for key, item in value.items():
             yield from walk_fields(item, (*field, key))
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from walk_fields(item, (*field, index))
 
 
 def suggest_kind(group: str, kind: str) -> str | None:
@@ -191,7 +195,11 @@ def walk_strings(value: object) -> Iterator[str]:
             yield from walk_strings(item)
 
 
-def _is_input(group: str, kind: str) -> bool:
+@lru_cache(maxsize=1024)
+def _is_input(api_version: str, kind: str) -> bool:
+    group = api_version.rpartition("/")[0]
+    if not group and api_version != "v1":
+        return False
     if (group, kind) in PRIMARY_KINDS or (group, kind) in SUPPORTING_KINDS or is_foreign_agent(group, kind):
         return True
     return group in _PRIMARY_GROUPS and suggest_kind(group, kind) is not None

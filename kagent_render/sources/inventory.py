@@ -285,7 +285,7 @@ class Inventory:
 
     def _build(self, source: Source) -> None:
         # A release's values may turn up in a later build. Its defaults must not stay to excuse anything.
-        for earlier in list(filter(source.replaces, self.sources)):
+        for earlier in [] if source.is_plain else list(filter(source.replaces, self.sources)):
             self._outdated.append(earlier)
             self.sources = [other for other in self.sources if earlier not in other.chain]
         if source.is_plain or source not in self.sources:

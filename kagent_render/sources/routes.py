@@ -216,15 +216,18 @@ class Routes:
             if any(matches_selector(selector, document.value) for selector in selectors):
                 policies.append(policy)
         # Istio's policies select Pods. One without a target applies to its whole namespace.
+        mesh_policies = self.find("", "mesh policy")
+        if not mesh_policies:
+            return policies
         pod = describe_pods(document)
-        for policy in self.find("", "mesh policy") if pod else ():
+        for policy in mesh_policies if pod else ():
             home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
             is_in_scope = home == MESH_ROOT or may_be_same(home, namespace)
             if is_in_scope and matches_selector(selector, pod):
                 policies.append(policy)
         # The Pods of Istio's own Gateway are rarely in Git, but it names their labels.
         labels = get_field(document.value, "spec", "selector")
-        for policy in self.find("", "mesh policy") if kind == "Gateway" and labels else ():
+        for policy in mesh_policies if kind == "Gateway" and labels else ():
             selector = get_field(policy.value, "spec", "selector")
             if selector and matches_selector(selector, {"metadata": {"labels": labels}}):
                 policies.append(policy)

@@ -114,7 +114,7 @@ class UnreadFinder:
         reached: Collection[Document],
     ) -> None:
         self._agent_files = {document.path for document in reached}
-        self._accounts = set(_list_accounts(reached))
+        self._reached = reached
         self._checkout = checkout
         self._unread = unread
         self._relevant = relevant
@@ -122,6 +122,10 @@ class UnreadFinder:
         self._by_name: defaultdict[str, list[str]] = defaultdict(list)
         for path in unread:
             self._by_name[posixpath.basename(path)].append(path)
+
+    @cached_property
+    def _accounts(self) -> set[frozenset[str]]:
+        return set(_list_accounts(self._reached))
 
     def check_file(self, path: str) -> Gap | None:
         """Return a gap if an unread file may define or configure an agent."""
