@@ -29,16 +29,12 @@ jobs:
     - run: make lint docs
 
   unit:
-    runs-on: ${{ matrix.os }}
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        include:
-        - {os: ubuntu-24.04, python: "3.11"}
-        - {os: ubuntu-24.04, python: "3.13"} # the version in the images
-        - {os: ubuntu-24.04, python: "3.15"}
-        - {os: macos-15, python: "3.15"} # This job has never been run.
+        python: ["3.11", "3.13", "3.15"] # The images have 3.13.
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -70,19 +66,9 @@ jobs:
       with:
         go-version: "1.26"
         cache-dependency-path: tests/oracles/*/go.sum
+    # The tests of a full disk mount a small file system in a user namespace, which Ubuntu denies by default.
+    - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
     - run: .ci/install
     - run: make upstream-crds
     # The few tests that need root are skipped here.
     - run: make ${{ matrix.targets }} TESTS=${{ matrix.tests }}
-
-  pods: # This job has never been run. The runner comes with Docker and kind.
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-      with:
-        persist-credentials: false
-    - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-      with:
-        python-version: "3.11"
-    - run: make test-pods

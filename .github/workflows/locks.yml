@@ -42,3 +42,4 @@ jobs:
         fi
         # A push with the workflow's own token starts no checks.
         gh workflow run ci.yml --ref upgrade-locks
+        gh workflow run compatibility.yml --ref upgrade-locks

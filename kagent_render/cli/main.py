@@ -53,12 +53,12 @@ COMMANDS = {
 )
 @click.version_option(__version__, "--version", prog_name="kagent-render", message="%(prog)s %(version)s")
 def program() -> None:
-    """Review kagent agents and compile them into locks and manifests, without a cluster.
+    """Review kagent agents and compile them into locks and manifests.
 
     \b
     Exit codes:
       0  success
-      1  invalid manifests or outdated output
+      1  invalid manifests, outdated output or a failed gate
       2  usage, configuration or environment error
       3  internal error
     """

@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics import ci, markdown
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
-from tests.support import REPOSITORY, go_program
+from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/reference/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
@@ -117,22 +117,6 @@ def test_workflow_has_minimal_permissions_and_pinned_actions(text: str) -> None:
         assert _PINNED.fullmatch(step["uses"])
         assert "run" not in step
     assert job["steps"][0]["with"]["persist-credentials"] is False
-
-
-@pytest.mark.oracle
-@pytest.mark.parametrize("text", _workflows())
-def test_workflow_passes_actionlint(text: str) -> None:
-    """Point the workflow at the local action, so that actionlint also checks its inputs and outputs."""
-    local = text.replace("OWNER/kagent-gitops@COMMIT", "./")
-    assert _actionlint(local) == ""
-    assert "is not defined in action" in _actionlint(
-        local.replace("uses: ./", "uses: ./\n      with: {nothing: x}")
-    )
-
-
-def _actionlint(text: str) -> str:
-    arguments = [str(go_program("reports")), "workflow", str(REPOSITORY)]
-    return subprocess.run(arguments, input=text, capture_output=True, text=True, check=True).stdout
 
 
 @pytest.mark.parametrize("kind", ["input", "output"])

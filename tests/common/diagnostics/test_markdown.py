@@ -136,7 +136,7 @@ def test_github_flavored_markdown_produces_only_expected_tags() -> None:
     """Unlike the CommonMark parser, this renderer supports autolinks and strikethrough."""
     found: list[LocatedDiagnostic] = hostile()
     result = subprocess.run(
-        [go_program("reports"), "markdown"],
+        [go_program("reports")],
         input=format_markdown_report(found, list(HOSTILE)),
         capture_output=True,
         text=True,
