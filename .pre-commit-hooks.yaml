@@ -24,12 +24,12 @@
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-risk
   name: kagent-render diff
-  description: Fails if the staged changes give an agent a risky ability. Needs no configuration
+  description: Fails if the staged or pushed changes give an agent a risky ability. Needs no configuration
   entry: kagent-render diff --staged --fail-on risk
   language: python
   always_run: true
   files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
-  stages: [pre-commit, manual]
+  stages: [pre-commit, pre-merge-commit, pre-push, manual]
   minimum_pre_commit_version: 3.2.0

@@ -91,6 +91,9 @@ def evaluate(
             assert root.config is not None
             config = replace(root.config.document, path=config_path(root.repo_path))
             projects[_name_project(root)] = ProjectSettings(config, read_pins(root.files).by_server)
+            if root.is_review_only:  # Its agents are compiled in the inferred projects.
+                projects[_name_project(root)].runtimes = projects[""].runtimes
+                projects[_name_project(root)].skill_texts = projects[""].skill_texts
         _add_compiled(projects["" if root.inferred else _name_project(root)], root, preparation)
     built = {
         _name_project(root): CompiledObjects(found.documents) for root, found in compiled if not root.inferred

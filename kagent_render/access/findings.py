@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from kagent_render.access.grants import Grant
+from kagent_render.access.grants import Grant, digest
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
 from kagent_render.access.rules import CONVERSATIONS
@@ -33,6 +33,7 @@ class Finding:
         environment: Empty if the repository has only one.
         file: The file that causes it, relative to the repository.
         line: The 1-based line in that file. It is 0 if `file` names an object in a cluster.
+        granted: One opaque item for each permission and its holder, to compare with other findings.
     """
 
     rule: str
@@ -42,6 +43,17 @@ class Finding:
     environment: str
     file: str
     line: int
+    granted: frozenset[Hashable] = field(default=frozenset(), repr=False)
+
+    @property
+    def id(self) -> str:
+        """A digest of all that is granted, and to whom, but of no position or wording. Approvals name it."""
+        return digest((self.rule, self.granted))
+
+    def to_json(self) -> dict[str, object]:
+        """Return the finding as `diff -o json` prints it."""
+        names = ("id", "rule", "message", "detail", "environment", "file", "line")
+        return {name: getattr(self, name) for name in names} | {"agents": list(self.agents)}
 
 
 class Gain(NamedTuple):
@@ -135,7 +147,26 @@ def write_finding(rule: str, cause: Step, gains: Sequence[Gain], dropped: Sequen
     position = cause.position or SourcePosition("", 1, 1)
     message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
     environment = gains[0].profile.environment.name
-    return Finding(rule, message, detail, tuple(sorted(agents)), environment, position.path, position.line)
+    return Finding(
+        rule,
+        message,
+        detail,
+        tuple(sorted(agents)),
+        environment,
+        position.path,
+        position.line,
+        frozenset(_list_granted(gains)),
+    )
+
+
+def _list_granted(gains: Iterable[Gain]) -> Iterator[Hashable]:
+    for profile, grant, _ in gains:
+        # A reviewer who accepted one tool has not seen a second one with the same ability.
+        tool = grant.tool_power.tool.name if grant.tool_power else ""
+        holder = profile.environment.name, profile.namespace, profile.name, tool
+        key = digest((holder, replace(grant, extent=frozenset())))
+        for permission in grant.extent:
+            yield key, permission
 
 
 def _write_sentences(cause: Step, gains: Sequence[Gain], dropped: Sequence[Grant]) -> str:

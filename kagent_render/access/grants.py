@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, is_dataclass, replace
 from fnmatch import fnmatchcase
 from functools import lru_cache
 from ipaddress import ip_network
@@ -59,6 +60,21 @@ class Grant:
     def predicate(self) -> tuple[str, str]:
         """What the sentence of a finding says about `subject`."""
         return self.text, self.target
+
+
+def digest(value: object) -> str:
+    """Return 32 hex digits that are the same for equal grants, or tuples and sets of them, in any process."""
+    return hashlib.sha256(_serialize(value).encode()).hexdigest()[:32]
+
+
+def _serialize(value: object) -> str:
+    if is_dataclass(value):
+        value = tuple(getattr(value, part.name) for part in fields(value) if part.compare)
+    if isinstance(value, tuple):
+        return f"({','.join(map(_serialize, value))})"
+    if isinstance(value, frozenset):
+        return f"{{{','.join(sorted(map(_serialize, value)))}}}"
+    return json.dumps(value)
 
 
 class Baseline:

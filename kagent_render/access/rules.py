@@ -456,10 +456,13 @@ def _list_workloads(profile: Profile) -> Iterator[Grant]:
                 is_only_guards=True,
             )
     images = [(skill.url, skill.step) for skill in profile.skills if profile.runs_any_code]
-    if (
-        runtime := profile.project.runtimes.get((profile.namespace, profile.harness))
-    ) and profile.project.config:
-        images.append((image_repository(runtime.image), step_at(profile.project.config, "spec", "images")))
+    config, runtime = (
+        profile.project.config,
+        profile.project.runtimes.get((profile.namespace, profile.harness)),
+    )
+    # Without a target, the image is a placeholder.
+    if runtime and config and get_field(config.value, "spec", "target"):
+        images.append((image_repository(runtime.image), step_at(config, "spec", "images")))
     images += _list_controller_images(profile)
     for image, step in images:
         yield from _list_image_grants(image, step)

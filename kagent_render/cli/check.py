@@ -58,6 +58,8 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
     """Summarize the check of one project, for example "3 agents current"."""
     if report.root.config is None:
         return "nothing was checked"
+    if report.root.is_review_only:
+        return "the configuration is for review only, so there is nothing to check"
 
     subjects = format_subject_counts(len(report.pairs), len(report.platform_agents))
     stale = sum(not all(condition.status for condition in item.conditions) for item in report.agents)

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import click
 
+from kagent_render.access.rules import RULES
+from kagent_render.cli.hook import diff_staged
 from kagent_render.cli.options import (
     CliOptions,
     charts_option,
@@ -34,6 +36,17 @@ from kagent_render.sources.git.repository import RepositoryError, resolve_commit
 FORMATS = ("text", "json", "markdown", "html", "github")
 
 
+def _parse_gate(_context: click.Context, _option: click.Parameter, text: str | None) -> set[str]:
+    """Return the names in `--fail-on`. `risk` and `widening` include every rule."""
+    names = set() if text is None else {name.strip() for name in text.split(",")}
+    gates = names & {"risk", "widening"}
+    if unknown := names.difference(gates, RULES):
+        raise click.BadParameter(
+            f"{min(unknown)!r} is not a rule. Use risk, widening, or a list of: {', '.join(RULES)}"
+        )
+    return names.union(RULES) if gates else names
+
+
 @click.command(cls=Command)
 @click.argument("base", required=False, metavar="[BASE]")
 @click.argument("head", required=False, metavar="[HEAD]")
@@ -45,8 +58,9 @@ FORMATS = ("text", "json", "markdown", "html", "github")
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
 @click.option(
     "--fail-on",
-    type=click.Choice(["risk", "widening"]),
-    help="Exit with 1 on a risky change, or on any gain in access.",
+    metavar="RULES",
+    callback=_parse_gate,
+    help="Exit with 1 on any `risk`, on some rules such as `ability,exposure`, or on any `widening`.",
 )
 @click.option("--environment", metavar="NAME", help="The cluster's environment in Git.")
 @shared_options(path_option, staged_option, cluster_options, offline_option, charts_option, formats=FORMATS)
@@ -56,7 +70,7 @@ def command(
     head: str | None,
     output_branch: str | None,
     exit_code: bool,
-    fail_on: str | None,
+    fail_on: set[str],
     environment: str | None,
 ) -> None:
     """Show how agents changed between two revisions, and whether they gain access.
@@ -80,15 +94,19 @@ def command(
     with show_progress(options) as progress:
         if options.reads_cluster:
             review = diff_cluster(base, environment, options.context, options, progress)
+        elif options.staged and base is None:
+            review = diff_staged(options, progress, output_branch)
         else:
             review = diff_revisions(base, head, options, progress, output_branch)
-    review = dataclasses.replace(review, explains_widening=fail_on == "widening" or options.verbose)
+    review = dataclasses.replace(review, explains_widening="widening" in fail_on or options.verbose)
     if options.format == "json":
         _print_json(review)
     else:
-        _print_review(review, options)
-    gates = {None: False, "risk": review.is_risky, "widening": review.widens}
-    failed = (exit_code and review.differs) or gates[fail_on]
+        _print_review(review, options, fail_on)
+    found = {finding.rule for finding in review.findings}
+    if fail_on and found - fail_on:
+        click.echo(f"note: shown, but not in `--fail-on`: {', '.join(sorted(found - fail_on))}", err=True)
+    failed = found & fail_on or ("widening" in fail_on and review.widens) or (exit_code and review.differs)
     sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
 
 
@@ -112,7 +130,7 @@ def _print_json(review: Review) -> None:
     click.echo(format_json({**review_to_json(review), "diagnostics": diagnostics}))
 
 
-def _print_review(review: Review, options: CliOptions) -> None:
+def _print_review(review: Review, options: CliOptions, fail_on: set[str]) -> None:
     for group in review.errors:
         click.echo(f"in {printable(str(group.side))}:", err=True)
         print_diagnostics(ProjectReport(group.root, group.errors), options)
@@ -120,7 +138,9 @@ def _print_review(review: Review, options: CliOptions) -> None:
         color = use_color(options.color_mode, sys.stdout)
         click.echo("\n".join(format_text(review, Style(color), verbose=options.verbose)), color=color)
     elif options.format == "github":
-        click.echo("".join(f"{command}\n" for command in format_annotations(review)), nl=False)
+        click.echo(
+            "".join(f"{command}\n" for command in format_annotations(review, fail_on or RULES)), nl=False
+        )
     elif options.format == "markdown":
         click.echo(format_markdown(review, options.max_size), nl=False)
     else:

@@ -36,7 +36,7 @@ from kagent_render.pipeline.plan import plan_directory, render_agents
 from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import Root, open_output
 from kagent_render.pipeline.status import AgentResult
-from kagent_render.sources.discovery import Services
+from kagent_render.sources.discovery import Services, Sources
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
@@ -50,7 +50,7 @@ def check_root(
     Set `deploying` if the output is about to be applied to a cluster.
     """
     config = root.config
-    if config is None:
+    if config is None or (root.is_review_only and not deploying):
         return ProjectReport(root, root.diagnostics)
     preparation, agents = compile_root(root, config, options, progress)
     progress("Comparing with the output")
@@ -116,9 +116,15 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         return resolve_plugin_images(root, config, options, references, progress)
 
     with (
-        read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode),
+        read_sources(root, config, use_cache=options.uses_render_cache) as (found, decode),
         open_render_cache(enabled=options.uses_render_cache) as cache,
     ):
+        sources = found
+        # Reviews infer the target of these agents, as they do without a configuration. PlatformAgents need
+        # no target, and a local run should report that it is missing.
+        is_compiled = local or any(document.ref.kind == "PlatformAgent" for document in found.documents)
+        if root.is_review_only and not is_compiled:
+            sources = Sources((), (), found.kustomizations)
         unread = escalate_for_missing_plugins(root, config, sources)
         documents = list(sources.documents)
         if config.replaces_runtimes:  # Only a local run may depend on a downloaded chart.

@@ -31,6 +31,8 @@ def plan_root(
         return ProjectReport(root, root.diagnostics, aborted=True)
     require_work_tree(root)
     preparation, agents = compile_root(root, config, options, progress)
+    if root.is_review_only and not preparation.documents:
+        return ProjectReport(root, ())
 
     def compare(agents: Sequence[AgentResult]) -> list[Compilation]:
         if not options.staged:

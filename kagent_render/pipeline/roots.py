@@ -21,6 +21,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.fs import (
     CONFIG_FILE,
     MemoryFiles,
@@ -36,7 +37,7 @@ from kagent_render.common.fs import (
 )
 from kagent_render.common.values import value_class
 from kagent_render.manifests.config import RenderConfig, config_path, find_roots, output_path, roots_among
-from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
@@ -58,6 +59,8 @@ EMPTY_TREE: Final = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
 _MAX_NAMED_PROJECTS: Final = 5
 
 _CONFLICT_MARKER: Final = b"<<<<<<< "
+
+_REVIEW_SETTINGS: Final = frozenset({"sources", "entrypoints", "namespace", "artifacts"})
 
 _MERGE_HEADS: Final = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
 
@@ -95,6 +98,16 @@ class Root:
     merge_sides: tuple[Reader, ...] = ()
     top: str = ""
     inferred: InferredProject | None = None
+
+    @property
+    def is_review_only(self) -> bool:
+        """Whether the configuration only says what to read, and nothing is rendered. It needs no locks."""
+        if self.config is None or self.config.target:
+            return False
+        settings = as_mapping(self.config.document.value.get("spec")).keys()
+        # Deleting the target of a rendered project by mistake must not turn off its checks.
+        is_rendered = any(path.endswith(LOCK) for path in self.output_files.files(self.config.output).paths)
+        return bool(settings) and settings <= _REVIEW_SETTINGS and not is_rendered
 
     @property
     def checkout(self) -> Checkout:

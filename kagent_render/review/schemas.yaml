@@ -131,8 +131,9 @@ diff:
       description: The reasons why `--fail-on risk` fails.
       items:
         type: object
-        required: [rule, message, detail, agents, environment, file, line]
+        required: [id, rule, message, detail, agents, environment, file, line]
         properties:
+          id: {type: string, description: "A digest of what is granted, and to whom. Moving a line keeps it."}
           rule: {enum: [ability, egress, credential, workload, exposure, source, claim, hidden-text, unread]}
           message: {type: string, description: For people. The wording may change.}
           agents: *strings

@@ -367,7 +367,7 @@ class GitRevision:
         weakref.finalize(self, self._repository.close)
         commit = resolve_commit(self._repository, revision)
         self.commit = commit.id.decode("ascii")
-        self._root: str = commit.tree.decode("ascii")
+        self.tree_id: str = commit.tree.decode("ascii")
         self._small_files: dict[str, bytes] = {}
         self._trees = {"": _read_tree(self._repository, "", (stat.S_IFDIR, commit.tree, self._repository))}
 
@@ -428,7 +428,7 @@ class GitRevision:
     def tree(self, directory: str) -> str | None:
         """Return the Git tree ID of a directory, or None if it does not exist."""
         if not directory:
-            return self._root
+            return self.tree_id
         entry = self._entry(directory)
         if entry is None or not stat.S_ISDIR(entry[0]):
             return None
