@@ -129,7 +129,7 @@ class Drift:
 
     def _explain_pair_lock(self, agent: AgentResult, path: str) -> Iterator[Diagnostic]:
         from kagent_render.compiler.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
-        from kagent_render.compiler.lock.model import Lock, LockSchema
+        from kagent_render.compiler.lock.model import Lock
         from kagent_render.compiler.lock.staleness import find_causes
 
         existing = read_lock(self._output.read(path, MAX_LOCK_BYTES), self._project_path(path))
@@ -149,7 +149,10 @@ class Drift:
             if existing.kind is LockProblemKind.NEWER_SCHEMA:
                 self.blocked[agent.owner] = [*mismatches, diagnostic]
             yield diagnostic
-        elif dump_lock(dataclasses.replace(existing, schema=LockSchema())).encode() == agent.files[LOCK]:
+        elif (
+            existing.schema.version == new.schema.version
+            and dump_lock(dataclasses.replace(existing, schema=new.schema)).encode() == agent.files[LOCK]
+        ):
             # A newer, compatible release wrote the lock and only added fields.
             yield from self._check_manifests(agent)
         elif not mismatches:

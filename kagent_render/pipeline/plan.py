@@ -94,7 +94,11 @@ def _check_keys(
     lock: Lock, document: dict[str, Any], pair: PairRef, preparation: Preparation
 ) -> list[Diagnostic]:
     """Report the manifest fields from which an API key would be copied into a lock."""
-    keys = set(filter(None, map(find_key, walk_strings(document))))
+    texts = set(walk_strings(document))
+    for member in lock.agents:
+        for server in member.servers:
+            texts.update(server.tools)  # `walk_strings` skips the keys of a mapping.
+    keys = set(filter(None, map(find_key, texts)))
     for credential in lock.credentials:
         keys.update(filter(is_opaque_key, (credential.name, credential.key)))
     documents = preparation.documents if keys else ()

@@ -129,7 +129,7 @@ def test_render_is_idempotent(team: Path) -> None:
 def test_ignores_pause_image(team: Path) -> None:
     append(team / "kagent-render.yaml", f"  substrate: {{pauseImage: example.com/pause@sha256:{ZEROS}}}\n")
     assert run("check", "--frozen", cwd=team).status == 0
-    assert "spec.substrate.pauseImage" not in {found.get("key") for found in lock_spec(team)["inputs"]}
+    assert "spec.substrate.pauseImage" not in lock_spec(team)["settings"]
 
 
 def test_ignores_protection(team: Path) -> None:

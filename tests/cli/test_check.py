@@ -374,11 +374,15 @@ def test_lock_of_deleted_pair_is_stale(team: Path) -> None:
 
 LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
     # edit to apply, expected reason, expected line
-    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 22),
-    "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 11),
+    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 136),
+    "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 126),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
-    "newer schema": (lambda text: text.replace("    version: 1\n", "    version: 2\n", 1), "LockInvalid", 8),
-    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 10),
+    "newer schema": (
+        lambda text: text.replace("    version: 2\n", "    version: 3\n", 1),
+        "LockInvalid",
+        249,
+    ),
+    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 251),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 8),
     "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1),
     "empty": (lambda text: "", "LockInvalid", 1),

@@ -270,7 +270,7 @@ def test_damaged_lock_is_reported_and_repaired_by_render(platform: Path, damage:
 
 
 def bump_schema_version(directory: Path) -> None:
-    edit(directory / LOCK, "    version: 1\n", "    version: 2\n")
+    edit(directory / LOCK, "    version: 2\n", "    version: 3\n")
 
 
 def test_newer_lock_is_never_overwritten(platform: Path) -> None:
@@ -294,7 +294,7 @@ def test_newer_lock_is_never_overwritten(platform: Path) -> None:
 
 
 def test_newer_lock_with_unpinned_tag_suggests_upgrade(platform: Path) -> None:
-    edit(platform / LOCK, "version: 1\n    revision: 1", "version: 2\n    revision: 1")
+    edit(platform / LOCK, "version: 2\n    revision: 1", "version: 3\n    revision: 1")
     (platform / "tagged.yaml").write_text(plugin("tagged", image="registry.example.com/plugins/tagged:v1"))
     newer = next(diagnostic for diagnostic in check(platform).errors if diagnostic["reason"] == "LockInvalid")
     assert newer["hint"] == "update kagent-render"

@@ -35,7 +35,7 @@ _AGENT_SECTION = "PlatformAgent lock"
 _ROW = r"^\| `([a-zA-Z]+)(?:\[\]|\.[a-z]+)?` \|"
 _DIGESTED = (
     *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
-    *("egress", "boundaries"),
+    *("egress", "boundaries", "agents", "settings"),
 )
 
 
@@ -133,7 +133,7 @@ def test_boundary_digests_and_names(lock_path: Path) -> None:
             assert manifest["metadata"]["labels"]["kagent.dev/revision"] == _digest(identity)[7:19]
 
 
-def test_prompt_and_setting_digests(lock_path: Path) -> None:
+def test_prompt_digests_and_settings(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     (config,) = _read(lock_path.parents[4] / "kagent-render.yaml")
     defaults = {"spec.controller.name": "kagent-controller", "spec.controller.namespace": "kagent"}
@@ -143,12 +143,11 @@ def test_prompt_and_setting_digests(lock_path: Path) -> None:
     defaults["spec.substrate.previewGates"] = "PerTemplateSnapshotLocation"
     for prompt in lock["spec"]["prompts"]:
         assert prompt["digest"] == _sha256(prompt["text"].encode())
-    for entry in lock["spec"]["inputs"]:
-        if entry["kind"] == "RenderConfig":
-            value = config
-            for step in entry["key"].split("."):
-                value = (value or {}).get(step)
-            assert entry["digest"] == _digest(defaults.get(entry["key"], value)), entry["key"]
+    for key, locked in lock["spec"]["settings"].items():
+        value = config
+        for step in key.split("."):
+            value = (value or {}).get(step)
+        assert locked == defaults.get(key, value or ""), key
 
 
 def test_artifact_digests() -> None:
@@ -165,7 +164,7 @@ def test_artifact_digests() -> None:
 
 def test_every_pair_lock_field_is_documented() -> None:
     lock = dataclasses.replace(full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", {}))
-    lock = dataclasses.replace(lock, pins=(LockedPin("search", "", (), ()),))
+    lock = dataclasses.replace(lock, pins=(LockedPin("search", "", tools=()),))
     listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Agent lock"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ import yaml
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import Run, run
 from tests.sources.git_repositories import git
+from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/locks.md")
 
@@ -49,6 +51,18 @@ def _hook(root: Path) -> Run:
     program, *arguments = hook["entry"].split()
     assert program == "kagent-render"
     return run(*arguments, "--output", "json", cwd=root)
+
+
+def test_diff_is_what_git_shows(tmp_path: Path) -> None:
+    root = shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "oncall")
+    git(root, "init", "--quiet")
+    git(root, "add", ".")
+    _edit(root)
+    template = root / "agents" / "assistant.yaml"
+    template.write_text(template.read_text().replace("      requireApproval: true\n", ""))
+    assert run("render", "--offline", cwd=root).status == 0
+    (block,) = code_blocks(_PAGE, "diff")
+    assert block.text in git(root, "diff", "--", "*.lock.yaml")
 
 
 def test_hook_passes_once_output_is_staged(root: Path) -> None:

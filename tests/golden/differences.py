@@ -51,11 +51,11 @@ MANIFEST = (
 LOCK = (
     Row("target", "target", "target"),
     Row("revision", "revision", "revision"),
-    Row("pause image", "inputs[spec.substrate.pauseImage]", ""),
-    Row("resource limits", "", "inputs[spec.substrate.resources]"),
-    Row("namespace of the worker pool", "", "inputs[spec.substrate.workerPoolNamespace]"),
-    Row("preview gates", "", "inputs[spec.substrate.previewGates]"),
-    Row("default tools URL", "inputs[spec.tools.url]", "inputs[spec.tools.url]"),
+    Row("pause image", "settings[spec.substrate.pauseImage]", ""),
+    Row("resource limits", "", "settings[spec.substrate.resources]"),
+    Row("namespace of the worker pool", "", "settings[spec.substrate.workerPoolNamespace]"),
+    Row("preview gates", "", "settings[spec.substrate.previewGates]"),
+    Row("default tools URL", "settings[spec.tools.url]", "settings[spec.tools.url]"),
     Row("Service names", "egress[].origins", "egress[].origins"),
     Row("credential bindings", "", "credentials[].bindings"),
     Row("egress policy", "", "egress[].rules"),
@@ -108,7 +108,9 @@ def strip_target_fields(lock: Any) -> Any:
     spec = json.loads(shorten_service_names(json.dumps(lock["spec"])))
     documented = {field for row in LOCK for field in (row.old, row.new)}
     del spec["target"], spec["revision"]
-    spec["inputs"] = [found for found in spec["inputs"] if f"inputs[{found.get('key')}]" not in documented]
+    spec["settings"] = {
+        key: value for key, value in spec["settings"].items() if f"settings[{key}]" not in documented
+    }
     spec["credentials"] = [_omit(found, "bindings") for found in spec["credentials"]]
     spec["egress"] = [_omit(found, "rules") for found in spec["egress"]]
     named = ("actorTemplate", "specDigest", "manifest")

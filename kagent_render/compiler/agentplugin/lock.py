@@ -6,6 +6,7 @@ As in `lock.model`, renaming or reordering a dataclass field changes the lock fi
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Final
@@ -15,7 +16,10 @@ from pydantic import AliasPath, Field, StrictBool
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.values import value_class
+from kagent_render.compiler.agentplugin.config import read_config
 from kagent_render.compiler.agentplugin.model import (
+    DEFAULT_PROFILE,
     UPSTREAM,
     CompiledAgent,
     ImageVolumes,
@@ -34,16 +38,19 @@ from kagent_render.compiler.lock.io import (
     check_object_name,
     read_lock_file,
 )
-from kagent_render.compiler.lock.model import LockSchema, SortedMap, sorted_by
+from kagent_render.compiler.lock.members import NOT_SHOWN
+from kagent_render.compiler.lock.model import LockSchema, SortedMap, SortedStrings, sorted_by
 from kagent_render.compiler.lock.staleness import (
+    FORMAT_CHANGED,
     RENDERER_CHANGED,
     StaleCause,
     api_version_cause,
     field_causes,
 )
-from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent
+from kagent_render.manifests.credentials import redact_credentials
+from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
 
-SCHEMA: Final = LockSchema(version=1, revision=1)
+SCHEMA: Final = LockSchema(version=2, revision=1)
 """The newest PlatformAgent lock schema that this release supports."""
 
 KIND: Final = "PreparedPlatformAgent"
@@ -52,6 +59,26 @@ _NOT_DIGESTED: Final = frozenset({"schema", "revision"})
 
 _AGENT = "PlatformAgent"
 _PLUGIN = "AgentPlugin"
+
+_MAX_KEY_LENGTH: Final = 200
+
+
+@value_class
+class PluginSummary:
+    """What a reviewer reads about a plugin. It has no values, because any of them may be a credential.
+
+    Attributes:
+        problem: The reason code if the plugin is not ready.
+        variables: Where the value of each environment variable comes from.
+        config_keys: The dotted path of each value in `spec.config` that a plugin may set.
+    """
+
+    name: str
+    image: str
+    profile: str
+    problem: str = ""
+    variables: SortedMap = field(default_factory=dict)
+    config_keys: SortedStrings = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +147,7 @@ class AgentLock:
     files: Mapping[str, str] = field(default_factory=dict)
     schema: LockSchema = SCHEMA
     revision: str = ""
+    summary: tuple[PluginSummary, ...] = ()
 
 
 def pinned_images(lock: AgentLock) -> dict[str, PluginImage]:
@@ -140,6 +168,7 @@ def pin_agent(
     return seal_agent_lock(
         AgentLock(
             namespace=compiled.agent.namespace,
+            summary=tuple(_summarize_plugins(compiled)),
             upstream=UPSTREAM,
             agent=_pin_platform_agent(compiled.agent, digests),
             image_volumes=_pin_image_volumes(compiled.image_volumes, kube_version),
@@ -149,6 +178,42 @@ def pin_agent(
             files={name: text_digest(content.decode()) for name, content in files.items()},
         )
     )
+
+
+def _summarize_plugins(compiled: CompiledAgent) -> Iterator[PluginSummary]:
+    configs = {plugin.name: config for plugin, config in compiled.configured}
+    for status in compiled.statuses:
+        plugin = status.plugin
+        config = configs.get(plugin.name) or read_config(plugin.config)
+        yield PluginSummary(
+            name=plugin.name,
+            # An invalid reference is listed too, and may have a password or a query.
+            image=re.sub(r"(?s)^.*@(?!sha\d+:)|\?.*", NOT_SHOWN, plugin.image),
+            profile=plugin.profile or DEFAULT_PROFILE,
+            problem="" if status.is_ready else status.reason,
+            variables={variable.name: _describe_variable(variable) for variable in plugin.env},
+            config_keys=tuple(_list_config_keys(config.values)),
+        )
+
+
+def _describe_variable(variable: PluginEnvVar) -> str:
+    source = variable.source or {}
+    for selector, kind in (("secretKeyRef", "Secret"), ("configMapKeyRef", "ConfigMap")):
+        if reference := source.get(selector):
+            return redact_credentials(
+                f"{kind} {reference.get('name')}, key {reference.get('key')}", NOT_SHOWN
+            )
+    return ", ".join(sorted(source)) or "literal"
+
+
+def _list_config_keys(values: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
+    for key, value in values.items():
+        path = f"{prefix}{key}"
+        # Each line repeats its parents' keys, so a very long key would multiply the size of the lock.
+        if isinstance(value, dict) and value and len(path) < _MAX_KEY_LENGTH:
+            yield from _list_config_keys(value, f"{path}.")
+        else:
+            yield redact_credentials(path, NOT_SHOWN)
 
 
 def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedPlatformAgent:
@@ -201,8 +266,9 @@ class _FileDigest(LockSection):
 
 
 class _AgentSpec(LockSection):
-    """The `spec` of a PlatformAgent lock, in file order."""
+    """The `spec` of a PlatformAgent lock, in file order. Version 1 had no `summary`."""
 
+    summary: Annotated[tuple[PluginSummary, ...], sorted_by("name")] = ()
     upstream: str
     agent: LockedPlatformAgent
     image_volumes: LockedImageVolumes
@@ -252,6 +318,7 @@ def _decode(header: LockHeader, raw_spec: Mapping[str, Any]) -> AgentLock:
         raise LockSchemaError(("metadata", "name"), "does not match `spec.agent.name`")
     return AgentLock(
         namespace=header.metadata.namespace,
+        summary=spec.summary,
         upstream=spec.upstream,
         agent=spec.agent,
         image_volumes=spec.image_volumes,
@@ -366,4 +433,4 @@ def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
     if old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
         yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
     if old.schema != new.schema:
-        yield StaleCause("the lock was written in a different version of the lock format")
+        yield FORMAT_CHANGED

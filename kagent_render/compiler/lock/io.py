@@ -41,10 +41,12 @@ from kagent_render.compiler.lock.model import (
     LockedEgress,
     LockedHarness,
     LockedInput,
+    LockedMember,
     LockedPin,
     LockedPrompt,
     LockedTemplate,
     LockSchema,
+    SortedMap,
     sorted_by,
 )
 from kagent_render.compiler.targets.base import delivery_annotations, manifest_path
@@ -204,7 +206,7 @@ def build_document(
         "apiVersion": CONFIG_API_VERSION,
         "kind": kind,
         "metadata": {"namespace": namespace, "name": name},
-        "spec": {"schema": schema, "revision": lock.revision, **spec},
+        "spec": {**spec, "schema": schema, "revision": lock.revision},
     }
 
 
@@ -293,8 +295,8 @@ def _check_content(
     ref = ObjectRef(CONFIG_API_VERSION, codec.kind, value["metadata"]["namespace"], value["metadata"]["name"])
     try:
         revision = codec.digest(value)
-        # Decoding drops the fields of a newer schema revision, so use the raw document in that case.
-        canonical = codec.dump(lock) if lock.schema.revision <= codec.schema.revision else dump_yaml(value)
+        # Another schema has other fields or another order, so use the raw document in that case.
+        canonical = codec.dump(lock) if lock.schema == codec.schema else dump_yaml(value)
     except CanonicalFormError as error:
         raise LockSchemaError(("spec", *error.path), error.problem) from None
     if revision != lock.revision:
@@ -341,19 +343,21 @@ def _make_problem(
 
 
 class _PairSpec(LockSection):
-    """The `spec` of an agent's lock. Fields are written to the file in the order declared here."""
+    """The `spec` of an agent's lock, in file order: what a reviewer reads, and then the bookkeeping."""
 
-    target: str
-    agent: LockedAgent | None = None
-    harness: LockedHarness
-    templates: Annotated[tuple[LockedTemplate, ...], sorted_by("path")]
+    agents: Annotated[tuple[LockedMember, ...], sorted_by("path")] = ()
     bindings: Annotated[tuple[LockedBinding, ...], sorted_by("path")]
-    prompts: Annotated[tuple[LockedPrompt, ...], sorted_by("path")]
-    inputs: Annotated[tuple[LockedInput, ...], sorted_by("kind", "name", "key", "apiVersion")]
-    pins: Annotated[tuple[LockedPin, ...], sorted_by("server", "digest")] = ()
     artifacts: tuple[LockedArtifact, ...]
     credentials: Annotated[tuple[LockedCredential, ...], sorted_by("boundary", "name", "key", "env")]
     egress: Annotated[tuple[LockedEgress, ...], sorted_by("boundary")]
+    prompts: Annotated[tuple[LockedPrompt, ...], sorted_by("path")]
+    pins: tuple[LockedPin, ...] = ()
+    target: str
+    settings: SortedMap = {}
+    harness: LockedHarness
+    agent: LockedAgent | None = None
+    templates: Annotated[tuple[LockedTemplate, ...], sorted_by("path")]
+    inputs: Annotated[tuple[LockedInput, ...], sorted_by("kind", "name", "key", "apiVersion")]
     capabilities: LockedCapabilities
     boundaries: Annotated[tuple[LockedBoundary, ...], sorted_by("path")]
 
@@ -375,6 +379,9 @@ def to_document(lock: Lock) -> dict[str, Any]:
     for boundary in spec["boundaries"]:
         if "actorTemplate" in boundary:
             boundary["manifest"] = manifest_path(boundary["actorTemplate"])
+    if lock.schema.version == 1:  # Its revision covers this default, and a cluster may still serve it.
+        for entry in (*spec["inputs"], *spec.get("pins", ())):
+            entry.setdefault("usedBy", [""])
     pair = lock.pair
     document = build_document(KIND, pair.namespace, object_name(pair), lock, spec)
     if lock.target not in LOCK_ONLY_TARGETS and (annotations := delivery_annotations(spec)):
@@ -404,8 +411,7 @@ def document_revision(spec: Mapping[str, Any]) -> str:
     content["templates"] = [_drop_informational(template) for template in spec["templates"]]
     if spec.get("agent"):
         content["agent"] = _drop_informational(spec["agent"])
-    if spec.get("pins"):
-        content["pins"] = spec["pins"]
+    content |= {name: spec[name] for name in ("agents", "pins", "settings") if spec.get(name)}
     content["boundaries"] = [
         {"path": boundary["path"], "specDigest": boundary.get("specDigest")}
         for boundary in spec["boundaries"]

@@ -19,8 +19,12 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
 from kagent_render.compiler.targets.base import manifest_path
 
-SCHEMA_VERSION: Final = 1
-"""Increased for incompatible format changes. Readers reject newer versions."""
+SCHEMA_VERSION: Final = 2
+"""Increased for incompatible format changes. Readers reject newer versions.
+
+Version 1 had no `agents`, and listed the `settings` among the `inputs`. It is still read, because such a lock
+may pin digests, be served or be the base of a review.
+"""
 
 SCHEMA_REVISION: Final = 1
 """Increased when fields are added that older readers can ignore."""
@@ -46,6 +50,46 @@ class LockSchema:
 
     version: int = SCHEMA_VERSION
     revision: int = SCHEMA_REVISION
+
+
+@value_class
+class LockedModel:
+    """A model that an agent uses. `purpose` is `memory`, `compaction`, or empty for the one that answers.
+
+    `config` names its ModelConfig. `url` is empty for the provider's public API.
+    """
+
+    provider: str
+    model: str
+    config: str
+    purpose: str = ""
+    url: str = ""
+    options: SortedMap = field(default_factory=dict)
+
+
+@value_class
+class LockedServer:
+    """An MCP server that an agent uses. `tools` says whether each `SERVER/TOOL` needs approval.
+
+    `all_tools` says the same of every tool that is not listed. It is empty if the agent cannot call those.
+    """
+
+    kind: str
+    name: str
+    url: str
+    all_tools: str = ""
+    tools: SortedMap = field(default_factory=dict)
+
+
+@value_class
+class LockedMember:
+    """The models and tools of the top agent or a sub-agent. `note` says why they may be incomplete."""
+
+    path: str
+    name: str
+    models: Annotated[tuple[LockedModel, ...], sorted_by("purpose")] = ()
+    servers: Annotated[tuple[LockedServer, ...], sorted_by("name", "kind", "url")] = ()
+    note: str = ""
 
 
 @value_class
@@ -139,7 +183,7 @@ class LockedInput:
     key: str | None = field(default=None, kw_only=True)
     external: StrictBool = field(default=False, kw_only=True)
     digest: str
-    used_by: SortedStrings
+    used_by: SortedStrings = ("",)
 
 
 @value_class
@@ -179,8 +223,8 @@ class LockedPin:
 
     server: str
     digest: str
-    used_by: SortedStrings
-    tools: tuple[str, ...]
+    used_by: SortedStrings = ("",)
+    tools: tuple[str, ...] = field(kw_only=True)
 
 
 @value_class
@@ -266,8 +310,8 @@ class LockedBoundary:
 class Lock:
     """The contents of one agent's lock file.
 
-    `revision` is empty until the lock is sealed. The tuples may be in any order, because they are
-    sorted when the lock is written.
+    `revision` is empty until the lock is sealed. Except for `pins`, the tuples may be in any order,
+    because they are sorted when the lock is written.
     """
 
     pair: PairRef
@@ -286,6 +330,8 @@ class Lock:
     revision: str = ""
     agent: LockedAgent | None = None
     pins: tuple[LockedPin, ...] = ()
+    agents: tuple[LockedMember, ...] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def labels(self) -> Mapping[str, str]:

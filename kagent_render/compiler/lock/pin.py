@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import functools
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.credentials import CredentialBinding, credential_scope, egress_rules
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.lock.inputs import CompiledPair, SpecDigests, field_digests
+from kagent_render.compiler.lock.members import describe_member, public_url
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedAdapter,
@@ -42,16 +41,22 @@ from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
-from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.manifests.toolpins import ToolPin, digest_definitions
-
-_CONFIG_REF = ObjectRef(CONFIG_API_VERSION, CONFIG_KIND, None, "kagent-render")
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
     """Build the lock for a compiled agent. The caller adds the revision digest."""
     harness, agent = compiled.harness, compiled.nodes[0].agent
+    members, settings = [], {}
+    for boundary, _ in compiled.boundaries:
+        bundle = boundary.bundle
+        members += [describe_member(member, bundle) for member in bundle.agent.members()]
+        for field, value in _used_settings(bundle, policy):
+            text = value or ""  # `kubectl apply` would drop a null.
+            may_have_credential = "://" in text and ("@" in text or "?" in text)
+            settings[field] = public_url(text) if may_have_credential else text
     return Lock(
+        agents=tuple(members),
         pair=compiled.pair,
         target=compiled.target,
         agent=_pin_agent(agent) if agent else None,
@@ -67,7 +72,8 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
         templates=tuple(_pin_template(node, digests) for node in compiled.nodes),
         bindings=tuple(_pin_binding(node) for node in compiled.nodes if node.path),
         prompts=tuple(_pin_prompt(node, compiled.resolved) for node in compiled.nodes),
-        inputs=_pin_inputs(compiled, policy),
+        inputs=_pin_inputs(compiled),
+        settings=settings,
         pins=lock_pins(
             (node.path, server.pin.server, server.pin)
             for node in compiled.nodes
@@ -124,15 +130,12 @@ def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> Lo
     return LockedPrompt(node.path, prompt.templated, text_digest(prompt.text), prompt.text)
 
 
-def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
+def _pin_inputs(compiled: CompiledPair) -> tuple[LockedInput, ...]:
     """List the objects and keys that an agent depends on, each with the agents or sub-agents that use it."""
     used: defaultdict[UsedInput, list[str]] = defaultdict(list)
     for node in compiled.nodes:
         for entry in compiled.resolved[node.template.key].inputs:
             used[entry].append(node.path)
-    for boundary, _ in compiled.boundaries:
-        for field, value in used_settings(boundary.bundle, policy):
-            used[UsedInput(_CONFIG_REF, field, _setting_digest(value))].append(boundary.bundle.path)
     return tuple(
         LockedInput(
             entry.ref.api_version,
@@ -148,26 +151,21 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
 
 
 def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
-    """Build a lock entry for each distinct set of reviewed MCP tool definitions that the agents use."""
+    """Build a lock entry for each distinct set of reviewed MCP tool definitions that the agents use.
+
+    The entries keep the order of the bindings, so that adding a tool does not move one in the lock.
+    """
     users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
     for path, server, pin in selections:
         users[server, pin.lines].add(path)
     return tuple(
-        LockedPin(server, digest_definitions(lines), tuple(sorted(paths)), lines)
+        LockedPin(server, digest_definitions(lines), tuple(sorted(paths)), tools=lines)
         for (server, lines), paths in users.items()
     )
 
 
-@functools.lru_cache(maxsize=1024)
-def _setting_digest(value: str | None) -> str:
-    return json_digest(value)
-
-
-def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
-    """Yield (field, value) for each RenderConfig field that affects a sandbox.
-
-    The lock records a digest of each value, so that `check` can say which setting was edited.
-    """
+def _used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
+    """Yield (field, value) for each RenderConfig field that affects a sandbox."""
     harness = bundle.harness
     yield "spec.controller.name", policy.controller_name
     yield "spec.controller.namespace", policy.controller_namespace

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Final
 
 from kagent_render.common.diagnostics.model import FieldPath, format_field
-from kagent_render.common.formats.json import compact_json
+from kagent_render.common.formats.json import compact_json, json_digest
 from kagent_render.common.values import value_class
 from kagent_render.compiler.lock.model import (
     Lock,
@@ -38,12 +38,14 @@ class StaleCause:
 RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")
 """The explanation given for a stale lock when none of its inputs has changed."""
 
+FORMAT_CHANGED: Final = StaleCause("the lock was written in a different version of the lock format")
+
 
 def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
     """List the reasons why the `old` lock differs from `new`, starting with edits to manifests."""
     causes = list(dict.fromkeys((*_source_causes(old, new), *_renderer_causes(old, new))))
     if not causes and old.schema != new.schema:
-        return [StaleCause("the lock was written in a different version of the lock format")]
+        return [FORMAT_CHANGED]
     return causes or [RENDERER_CHANGED]
 
 
@@ -70,6 +72,7 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     yield from _harness_causes(old.harness, new.harness)
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
+    yield from _setting_causes(old, new)
     yield from _pin_causes(old, new)
     for change in changed_artifacts(old, new):
         if (source := parse_safe_identity(dict(change.artifact.source))) and source.is_in_tree:
@@ -176,14 +179,7 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
         previous = before.get((entry.kind, entry.name, entry.key))
         if previous is None or (previous.digest, previous.api_version) == (entry.digest, entry.api_version):
             continue
-        if entry.kind == "RenderConfig":
-            yield StaleCause(
-                f"`{entry.key}` was edited in RenderConfig",
-                entry.kind,
-                entry.name,
-                tuple((entry.key or "").split(".")),
-            )
-        elif entry.kind == "ConfigMap" and entry.key:
+        if entry.kind == "ConfigMap" and entry.key:
             message = f"the key `{entry.key}` of ConfigMap `{entry.name}` was edited"
             yield StaleCause(message, entry.kind, entry.name, ("data", entry.key))
         elif entry.kind in SECRET_KINDS:
@@ -193,6 +189,16 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
                 yield api_version_cause(entry.kind, entry.name)
             if previous.digest != entry.digest:
                 yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))
+
+
+def _setting_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
+    # Version 1 has only each value's digest, and an unset value was null.
+    digests = {entry.key: entry.digest for entry in old.inputs if entry.kind == "RenderConfig"}
+    digests |= {field: json_digest(value) for field, value in old.settings.items()}
+    for field, value in new.settings.items():
+        if field in digests and digests[field] not in (json_digest(value), json_digest(value or None)):
+            message = f"`{field}` was edited in RenderConfig"
+            yield StaleCause(message, "RenderConfig", "kagent-render", tuple(field.split(".")))
 
 
 def _pin_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:

@@ -13,6 +13,7 @@ from typing import Any
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.json import text_digest
+from kagent_render.compiler.lock.members import OWN_IMAGE_NOTE, describe_model, describe_server
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedArtifact,
@@ -21,12 +22,13 @@ from kagent_render.compiler.lock.model import (
     LockedCredential,
     LockedHarness,
     LockedInput,
+    LockedMember,
     LockedPrompt,
     LockedSkill,
     LockedTemplate,
 )
 from kagent_render.compiler.lock.pin import lock_pins
-from kagent_render.compiler.v0.model import Member, Use, V0Agent
+from kagent_render.compiler.v0.model import Member, Use, V0Agent, list_approvals
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
@@ -46,6 +48,7 @@ def pin_agent(agent: V0Agent) -> Lock:
         LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, "", {}),
         tuple(map(_pin_member, members)),
         LockedCapabilities("kagent", "0.x", ""),
+        agents=tuple(map(_describe_member, members)),
         bindings=tuple(
             LockedBinding(member.path, Isolation.DEDICATED, member.path, "") for member in members[1:]
         ),
@@ -62,6 +65,35 @@ def pin_agent(agent: V0Agent) -> Lock:
         artifacts=tuple(artifact for member in members for artifact in pin_skills(member)),
         credentials=tuple(dict.fromkeys(each for member in members for each in _pin_credentials(member))),
     )
+
+
+def _describe_member(member: Member) -> LockedMember:
+    """Describe an agent's models and tools. Every definition of one is listed, as any could be deployed."""
+    if member.document is None:
+        return LockedMember(member.path, member.name, note="listed under another path, missing or invalid")
+    models, addresses = [], set()
+    for use in member.uses:
+        if use.kind == "ModelConfig":
+            purpose = next((feature for feature in ("memory", "compaction") if feature in use.field), "")
+            specs = [as_mapping(definition.value.get("spec")) for definition in use.definitions]
+            models += [describe_model(use.name, spec, purpose) for spec in specs or [{}]]
+        if use.is_server:
+            urls = [_find_url(definition) for definition in use.definitions]
+            addresses |= {(use.kind, use.name, url) for url in urls or [""]}
+    approvals = list_approvals(member)
+    servers = tuple(describe_server(kind, name, url, approvals) for kind, name, url in sorted(addresses))
+    note = OWN_IMAGE_NOTE if member.image or not member.get(*v0.DECLARATIVE) else ""
+    return LockedMember(member.path, member.name, tuple(models), servers, note)
+
+
+def _find_url(server: Document) -> str:
+    """Return the URL at which kagent reaches an MCP server, or "" if the manifest does not tell."""
+    ref, spec = server.ref, server.value.get("spec")
+    if ref.kind in ("MCPServer", "Service"):
+        spec = v0.service_server_spec(server, f"{ref.name}.{ref.namespace}")
+    elif ref.kind == "ToolServer":
+        spec = get_field(spec, "config", "sse") or get_field(spec, "config", "streamableHttp")
+    return str(get_field(spec, "url") or "")
 
 
 def _digest(value: Any) -> str:

@@ -8,8 +8,15 @@ from typing import Any
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
+from kagent_render.compiler.approvals import (
+    APPROVAL_AMBIGUOUS,
+    APPROVAL_NOT_REQUIRED,
+    APPROVAL_REQUIRED,
+    PinnedTools,
+    expand_pinned,
+)
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.toolpins import ToolPin
 
 
@@ -121,3 +128,24 @@ class V0Agent:
     def compiled(self) -> V0Agent | None:
         """The agent itself, or None if it has errors."""
         return None if any(problem.is_error for problem in self.diagnostics) else self
+
+
+def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
+    """Return the same as `tool_approvals`, for a kagent 0.x agent."""
+    bindings = [(use.label, use.tool["mcpServer"]) for use in member.uses if use.is_server]
+    approvals = {}
+    for label, binding in bindings:
+        same_server = [other for other_label, other in bindings if other_label == label]
+        # A binding without `toolNames` gives all tools, and may still require approval for some.
+        for name in get_list(binding, "toolNames") or [None, *get_list(binding, "requireApproval")]:
+            giving = [other for other in same_server if name in (get_list(other, "toolNames") or [name])]
+            flags = {name in get_list(other, "requireApproval") for other in giving}
+            value = APPROVAL_REQUIRED if True in flags else APPROVAL_NOT_REQUIRED
+            # kagent does not promise that the stricter of two bindings wins.
+            approvals[label, name] = APPROVAL_AMBIGUOUS if len(flags) > 1 else value
+    return expand_pinned(approvals, list_pinned(member), is_enforced=False)
+
+
+def list_pinned(member: Member) -> PinnedTools:
+    """Return the pinned definitions of the tools that a kagent 0.x agent uses."""
+    return {(use.label, name): tool for use in member.uses if use.pin for name, tool in use.pin.tools.items()}

@@ -22,6 +22,7 @@ from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
 from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
+from tests.compiler.lock.locks import to_version_1
 from tests.running import run, tree
 from tests.support import REPOSITORY
 
@@ -60,6 +61,18 @@ def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, t
     assert (replica.run().serving("reviewer"), statuses(cluster, "reviewer")) == (new, all_true)
 
 
+def test_lock_of_version_1_is_served_until_it_is_replaced(cluster: Cluster, tmp_path: Path) -> None:
+    template, lock = objects(edition(1), "reviewer")
+    old = to_version_1(lock)
+    cluster.apply([template, old])
+    replica = Replica(cluster, tmp_path).run()
+    assert replica.serving("reviewer") == old["spec"]["revision"]
+    cluster.apply([lock])
+    assert replica.run().serving("reviewer") == lock["spec"]["revision"]
+    table = cluster.server.kubectl("get", "preparedrevisions", "--namespace", NAMESPACE, "-o", "wide").out
+    assert lock["spec"]["agents"][0]["models"][0]["model"] in table.split()
+
+
 def test_placeholder_image_stalls_the_sync(cluster: Cluster, tmp_path: Path) -> None:
     root = shutil.copytree(REPOSITORY / "examples" / V1, tmp_path / "agents")
     harness = root / "agents" / "python-runtime.yaml"
@@ -85,8 +98,9 @@ def _add_sealed_field(_template: Object, lock: Object) -> None:
 
 
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
-    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=2), "Accepted", "needs a newer"),
+    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=3), "Accepted", "needs a newer"),
     "unknown field": (_add_sealed_field, "ResolvedRefs", "not as this version"),
+    "model": (lambda _, lock: lock["spec"]["agents"][0]["models"][0].update(model="x"), "Accepted", "digest"),
     "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
     "missing field": (lambda _, lock: lock["spec"].pop("target"), "Accepted", "`spec.target` is missing"),
     "image": (

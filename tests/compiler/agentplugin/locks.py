@@ -8,6 +8,7 @@ from kagent_render.compiler.agentplugin.lock import (
     LockedImageVolumes,
     LockedPlatformAgent,
     LockedPlugin,
+    PluginSummary,
     seal_agent_lock,
 )
 from kagent_render.compiler.agentplugin.model import UPSTREAM, HermesManifest, PluginImage
@@ -24,6 +25,7 @@ def full_lock() -> AgentLock:
     return seal_agent_lock(
         AgentLock(
             namespace="team",
+            summary=(PluginSummary("pubsub", "registry.example.com/pubsub:v1", "default"),),
             upstream=UPSTREAM,
             agent=LockedPlatformAgent(
                 api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",

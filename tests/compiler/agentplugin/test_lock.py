@@ -99,8 +99,8 @@ Location = tuple[str, str, tuple[str, ...]]
         (
             ("spec",),
             [
-                *("schema", "revision", "upstream", "agent", "imageVolumes", "plugins", "config"),
-                *("configHash", "files"),
+                *("summary", "upstream", "agent", "imageVolumes", "plugins", "config"),
+                *("configHash", "files", "schema", "revision"),
             ],
         ),
         (("spec", "schema"), ["version", "revision"]),
@@ -183,7 +183,7 @@ def test_every_input_changes_revision(lock: AgentLock) -> None:
 
 
 def test_schema_revision_does_not_change_revision() -> None:
-    assert seal_agent_lock(changed(schema=LockSchema(1, 2))).revision == LOCK.revision
+    assert seal_agent_lock(changed(schema=LockSchema(2, 2))).revision == LOCK.revision
 
 
 @st.composite
@@ -332,13 +332,17 @@ def read_problem(text: str | bytes) -> LockProblem[AgentLock]:
 INVALID_FILES: dict[str, tuple[str, LockProblemKind, int]] = {
     # (text, problem kind, line). The checks shared with pair locks are covered in tests/compiler/lock.
     "conflict": ("".join([*LINES[:6], "<<<<<<< HEAD\n", *LINES[6:]]), LockProblemKind.CONFLICT, 7),
-    "one CR": (TEXT.replace("  revision: 1\n", "  revision: 1\r\n"), LockProblemKind.LINE_ENDINGS, 9),
+    "one CR": (
+        TEXT.replace("  revision: 1\n", "  revision: 1\r\n"),
+        LockProblemKind.LINE_ENDINGS,
+        len(LINES) - 1,
+    ),
     "duplicate key": (TEXT + "kind: x\n", LockProblemKind.NOT_YAML, len(LINES) + 1),
     "the lock of a pair": (dump_pair_lock(pair_lock()), LockProblemKind.MALFORMED, 2),
     "a newer version": (
-        TEXT.replace("    version: 1\n", "    version: 2\n", 1),
+        TEXT.replace("    version: 2\n", "    version: 3\n", 1),
         LockProblemKind.NEWER_SCHEMA,
-        LINES.index("    version: 1\n") + 1,
+        LINES.index("    version: 2\n") + 1,
     ),
     "a digest": (
         TEXT.replace("configHash: 0e", "configHash: 1e"),
@@ -474,7 +478,7 @@ def extended(**changes: Any) -> str:
 
 
 def test_newer_schema_revision_may_add_fields() -> None:
-    text = extended(schema={"version": 1, "revision": 7}, later=True)
+    text = extended(schema={"version": 2, "revision": 7}, later=True)
     assert isinstance(read_agent_lock(text.encode(), PATH), AgentLock)
 
 
@@ -577,7 +581,7 @@ CAUSES: dict[str, tuple[Change, list[Location]]] = {
     ),
     "status report": (replace(files={**START.files, "status.yaml": text_digest("other")}), [NO_OBJECT]),
     "other file": (replace(files={**START.files, "gateway.yaml": text_digest("other")}), [NO_OBJECT]),
-    "schema revision": (replace(schema=LockSchema(1, 99)), [NO_OBJECT]),
+    "schema revision": (replace(schema=LockSchema(2, 99)), [NO_OBJECT]),
     "output only": (DATA, [NO_OBJECT]),
     "list order only": (replace(plugins=START.plugins[::-1]), [NO_OBJECT]),
 }

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import copy
+from typing import Any
+
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
+from kagent_render.compiler.agentplugin.lock import document_revision as platform_revision
 from kagent_render.compiler.lock.inputs import field_digests
-from kagent_render.compiler.lock.io import seal_with_document
+from kagent_render.compiler.lock.io import document_revision, seal_with_document
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedAdapter,
@@ -17,8 +21,11 @@ from kagent_render.compiler.lock.model import (
     LockedEgress,
     LockedHarness,
     LockedInput,
+    LockedMember,
+    LockedModel,
     LockedPluginManifest,
     LockedPrompt,
+    LockedServer,
     LockedSkill,
     LockedTemplate,
 )
@@ -32,12 +39,40 @@ def seal_lock(lock: Lock) -> Lock:
     return seal_with_document(lock)[0]
 
 
+def to_version_1(document: Any) -> Any:
+    """Return the lock of an agent or PlatformAgent as the first version of the format had it."""
+    spec = {"schema": {}, "revision": "", **copy.deepcopy(document["spec"])}
+    spec["schema"] = {"version": 1, "revision": 1}
+    if spec.pop("summary", None):
+        return {**document, "spec": {**spec, "revision": platform_revision({**document, "spec": spec})}}
+    del spec["agents"]
+    config = {"apiVersion": document["apiVersion"], "kind": "RenderConfig", "name": "kagent-render"}
+    for key, value in spec.pop("settings", {}).items():
+        spec["inputs"].append({**config, "key": key, "digest": json_digest(value or None)})
+    for entry in (*spec["inputs"], *spec.get("pins", ())):
+        entry.setdefault("usedBy", [""])
+    return {**document, "spec": {**spec, "revision": document_revision(spec)}}
+
+
 def full_lock() -> Lock:
     """Build a lock that uses the optional fields and has unsorted lists."""
     return seal_lock(
         Lock(
             pair=PairRef("team", "py", "planner"),
             target="ate.dev/v1alpha1",
+            agents=(
+                LockedMember(
+                    "",
+                    "planner",
+                    (LockedModel("OpenAI", "gpt-5", "gpt"),),
+                    (
+                        LockedServer(
+                            "RemoteMCPServer", "docs", "https://a.example/mcp", tools={"docs/read": "allowed"}
+                        ),
+                    ),
+                ),
+            ),
+            settings={"spec.substrate.workerPool": "default"},
             harness=LockedHarness(
                 api_version="kagent.dev/v1alpha2",
                 name="py",

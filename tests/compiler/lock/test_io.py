@@ -28,6 +28,8 @@ from kagent_render.compiler.lock.model import Lock, LockedCapabilities, LockedPr
 from tests.compiler.lock.locks import full_lock, seal_lock
 
 HASHED = (
+    "agents",
+    "settings",
     "target",
     "harness",
     "templates",
@@ -51,8 +53,8 @@ def test_top_level_key_order() -> None:
     assert list(document) == ["apiVersion", "kind", "metadata", "spec"]
     assert document["metadata"] == {"namespace": "team", "name": "planner-py"}
     assert list(document["spec"]) == [
-        *("schema", "revision", "target", "harness", "templates", "bindings", "prompts", "inputs"),
-        *("artifacts", "credentials", "egress", "capabilities", "boundaries"),
+        *("agents", "bindings", "artifacts", "credentials", "egress", "prompts", "target", "settings"),
+        *("harness", "templates", "inputs", "capabilities", "boundaries", "schema", "revision"),
     ]
 
 
@@ -62,7 +64,7 @@ def test_top_level_key_order() -> None:
         ("templates", ["path", "name", "apiVersion", "specDigest", "fields", "labels", "description"]),
         ("bindings", ["path", "isolation", "boundary", "description"]),
         ("prompts", ["path", "template", "digest", "text"]),
-        ("inputs", ["apiVersion", "kind", "name", "key", "digest", "usedBy"]),
+        ("inputs", ["apiVersion", "kind", "name", "key", "digest"]),
         ("artifacts", ["source", "treeDigest", "manifest", "skills"]),
         ("credentials", ["boundary", "env", "name", "key", "optional"]),
         ("egress", ["boundary", "origins"]),
@@ -137,7 +139,7 @@ def with_first(items: tuple[Any, ...], **changes: Any) -> tuple[Any, ...]:
 
 
 SAME_REVISION = {
-    "schema": {"schema": LockSchema(1, 2)},
+    "schema": {"schema": LockSchema(2, 2)},
     "labels": {"templates": with_first(LOCK.templates, labels={"a": "b"})},
     "template description": {"templates": with_first(LOCK.templates, description="other")},
     "capabilities": {"capabilities": LockedCapabilities("python", "2", json_digest("r"))},
@@ -331,7 +333,7 @@ def test_schema_violation_has_line_number() -> None:
 
 
 def test_newer_schema_version_is_detected_before_validation() -> None:
-    found = read_problem(dump_yaml({"spec": {"schema": {"version": 2, "revision": 1}, "other": []}}))
+    found = read_problem(dump_yaml({"spec": {"schema": {"version": 3, "revision": 1}, "other": []}}))
     assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_SCHEMA, Reason.LOCK_INVALID)
     assert "newer kagent-render" in found.diagnostic.message
 
@@ -344,7 +346,7 @@ def test_newer_schema_revision_may_add_fields() -> None:
 
     lock = read_lock(edit_and_reseal(extend).encode(), PATH)
     assert isinstance(lock, Lock)
-    assert lock.schema == LockSchema(1, 7)
+    assert lock.schema == LockSchema(2, 7)
 
 
 def test_unknown_field_in_current_schema_is_rejected() -> None:

@@ -87,15 +87,7 @@ def boundaries(adapter: LockedAdapter) -> Change:
     )
 
 
-SETTING = LockedInput(
-    "render.kagent.dev/v1alpha1",
-    "RenderConfig",
-    "kagent-render",
-    json_digest("a"),
-    ("",),
-    key="spec.tools.url",
-)
-START = add_inputs(SETTING)(full_lock())
+START = full_lock()
 
 CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
     # (change, the expected (kind, name, field) of each cause)
@@ -161,8 +153,8 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         [("ExternalSecret", "z", ())],
     ),
     "a setting": (
-        entry("RenderConfig", "kagent-render", "spec.tools.url"),
-        [("RenderConfig", "kagent-render", ("spec", "tools", "url"))],
+        replace(settings={"spec.substrate.workerPool": "other"}),
+        [("RenderConfig", "kagent-render", ("spec", "substrate", "workerPool"))],
     ),
     "the target": (replace(target="ateapi/v1"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
     "input added by an edit": (

@@ -4,10 +4,29 @@ metadata:
   namespace: kubeagents-system
   name: platform-agent
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:b0e5f8734cb66343b11051432e0a5ece7820ed636d8635f72f79e5077bc7ae63
+  summary:
+  - name: pubsubadapter
+    image: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
+    profile: platform
+    configKeys:
+    - platform_toolsets.pubsub
+    - platforms.pubsub.enabled
+    - platforms.pubsub.extra.project_id
+  - name: runbooks
+    image: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111
+    profile: default
+    variables:
+      RUNBOOKS_TOKEN: Secret runbooks, key token
+    configKeys:
+    - platform_toolsets.google_chat
+  - name: stockoutinvestigator
+    image: registry.example.com/plugins/stockout-investigator:0.9.2@sha256:3333333333333333333333333333333333333333333333333333333333333333
+    profile: platform
+    variables:
+      STOCKOUT_LOOKBACK: literal
+    configKeys:
+    - platform_toolsets.pubsub
+    - platforms.pubsub.extra.subscriptions
   upstream: gke-labs/kube-agents@f4e8b934
   agent:
     apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -89,3 +108,7 @@ spec:
     digest: sha256:9e2413e65442a8be108685f157a02f2bbc159e2404077e6a30f94ecaacbb56d5
   - name: status.yaml
     digest: sha256:9a51687f71e4127565079bdc8390fcb65aa7a4187a244215767770e6a1c67d77
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:0d7039e0eb79f0887ccd84e8aa8070308c2717025b670035cb628bd3f544c965

@@ -4,56 +4,25 @@ metadata:
   namespace: agent-team
   name: incident-coordinator-python-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:498c03496628becd2c4308ab8c2f8b9e7d6ab357fff0e0fb98ca8af0fa6197c5
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: python-runtime
-    variant: python
-    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
-  templates:
+  agents:
   - path: ""
     name: incident-coordinator
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:2f2478bdcdba5c7e6a079ecf7849cc1b2796d9183de783c2698a34f7bb79f6ed
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      plugins: 4fca4bd3f016
-      systemPrompt: d5245f62ed1e
-      tools: cecdbc4fdd2d
-    labels:
-      example.com/context: operations
-      example.com/purpose: incident
-      example.com/runtime: python
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
   - path: researcher
     name: incident-researcher
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: 98be1d4d6f2f
-    labels:
-      example.com/runtime: python
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
   - path: reviewer
     name: incident-reviewer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: d94349f02c62
-    labels:
-      example.com/runtime: python
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
   bindings:
   - path: researcher
     isolation: Shared
@@ -63,105 +32,6 @@ spec:
     isolation: Dedicated
     boundary: reviewer
     description: Review a proposed conclusion for unsupported claims.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:2adffee873bb92e28e41f560ad8b878421bd7b75dd9d1176480394c803e86a39
-    text: Coordinate the incident investigation.
-  - path: researcher
-    template: false
-    digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
-    text: Investigate the available evidence.
-  - path: reviewer
-    template: false
-    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-    text: Review the investigation for unsupported conclusions.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
-    usedBy:
-    - ""
-    - researcher
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.artifacts.s3.endpoint
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.artifacts.s3.region
-    digest: sha256:830f45bf08cb77974ae8ea55f9ec8cc76e86aeab5933643fb7873925d7294134
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
-    usedBy:
-    - ""
   artifacts:
   - source:
       s3:
@@ -231,6 +101,85 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:2adffee873bb92e28e41f560ad8b878421bd7b75dd9d1176480394c803e86a39
+    text: Coordinate the incident investigation.
+  - path: researcher
+    template: false
+    digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
+    text: Investigate the available evidence.
+  - path: reviewer
+    template: false
+    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+    text: Review the investigation for unsupported conclusions.
+  target: ateapi/v1
+  settings:
+    spec.artifacts.s3.endpoint: ""
+    spec.artifacts.s3.region: eu-central-1
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
+    spec.substrate.workerPool: shared-pool
+    spec.substrate.workerPoolNamespace: ""
+    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: python-runtime
+    variant: python
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
+    fields:
+      allowedAgentTemplates: 3bbdbf116380
+      python: 44136fa355b3
+      workload: bae8bb4be6d9
+  templates:
+  - path: ""
+    name: incident-coordinator
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:2f2478bdcdba5c7e6a079ecf7849cc1b2796d9183de783c2698a34f7bb79f6ed
+    fields:
+      harnesses: cd3c1913872e
+      modelConfig: fd154e22b179
+      plugins: 4fca4bd3f016
+      systemPrompt: d5245f62ed1e
+      tools: cecdbc4fdd2d
+    labels:
+      example.com/context: operations
+      example.com/purpose: incident
+      example.com/runtime: python
+  - path: researcher
+    name: incident-researcher
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
+    fields:
+      harnesses: cd3c1913872e
+      modelConfig: fd154e22b179
+      systemPrompt: 98be1d4d6f2f
+    labels:
+      example.com/runtime: python
+  - path: reviewer
+    name: incident-reviewer
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
+    fields:
+      harnesses: cd3c1913872e
+      modelConfig: fd154e22b179
+      systemPrompt: d94349f02c62
+    labels:
+      example.com/runtime: python
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: default-model
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    usedBy:
+    - ""
+    - researcher
+    - reviewer
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -265,3 +214,7 @@ spec:
     actorTemplate: incident-coordinator-python-runtime-reviewer-28f180c82975
     specDigest: sha256:c0d4b3bd5f7ab69b645e516e0e7e9be92de4d28300eee9a2a2ac0d5b3d810399
     manifest: actortemplates/incident-coordinator-python-runtime-reviewer-28f180c82975.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:428cc91c48e26ce0d478953b13e03c7c374c99d673ff242eb0f60db202e55d08

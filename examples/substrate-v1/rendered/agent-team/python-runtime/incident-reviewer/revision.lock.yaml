@@ -4,94 +4,14 @@ metadata:
   namespace: agent-team
   name: incident-reviewer-python-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:c51b58b6bcb10bf882de3e84c253310ea044ccbb08d821ff4fd04863d9c37825
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: python-runtime
-    variant: python
-    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
-  templates:
+  agents:
   - path: ""
     name: incident-reviewer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: d94349f02c62
-    labels:
-      example.com/runtime: python
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
   bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-    text: Review the investigation for unsupported conclusions.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -118,6 +38,46 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+    text: Review the investigation for unsupported conclusions.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
+    spec.substrate.workerPool: shared-pool
+    spec.substrate.workerPoolNamespace: ""
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: python-runtime
+    variant: python
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
+    fields:
+      allowedAgentTemplates: 3bbdbf116380
+      python: 44136fa355b3
+      workload: bae8bb4be6d9
+  templates:
+  - path: ""
+    name: incident-reviewer
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
+    fields:
+      harnesses: cd3c1913872e
+      modelConfig: fd154e22b179
+      systemPrompt: d94349f02c62
+    labels:
+      example.com/runtime: python
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: default-model
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -134,3 +94,7 @@ spec:
     actorTemplate: incident-reviewer-python-runtime-c52006515134
     specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
     manifest: actortemplates/incident-reviewer-python-runtime-c52006515134.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:84f371ee51a8694f759fb46b83eb609ccd52b9e0474d9bc19d8d2b1c2e7711b5

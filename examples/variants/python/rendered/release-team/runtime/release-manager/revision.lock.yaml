@@ -4,65 +4,52 @@ metadata:
   namespace: release-team
   name: release-manager-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:753df3457feb3620ddd6560358263d6db4b4056675dfdfea63f5414ffec9b281
-  target: ateapi/v1
-  agent:
-    apiVersion: api.kagent.dev/v1alpha3
-    name: release-manager
-    fields:
-      harnessRef: d2089846d1d9
-      template: 652d03e50b48
-  harness:
-    apiVersion: api.kagent.dev/v1alpha3
-    name: runtime
-    variant: kagent
-    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:d5539ffa04e8812199d9868052a862f8fa8207a97ad734bf111f07298b1c248c
-    fields:
-      kagent: 44136fa355b3
-      substrate: 8651a3fdd6ef
-      workload: f34947c20ed0
-  templates:
+  agents:
   - path: ""
     name: release-manager
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
-    fields:
-      description: 553db0adca1f
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 5191f921bd8f
-      tools: 7615ae19815d
-    description: Decides whether a release may go out.
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
+    servers:
+    - kind: RemoteMCPServer
+      name: repository
+      url: https://repository-tools.example.com/mcp
+      tools:
+        repository/list_commits: allowed
+        repository/read_file: allowed
   - path: assessor
     name: risk-assessor
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 1e174951a3ae
-      tools: 92dbf2d9c72e
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
+    servers:
+    - kind: RemoteMCPServer
+      name: repository
+      url: https://repository-tools.example.com/mcp
+      tools:
+        repository/list_commits: allowed
+        repository/read_file: allowed
   - path: reviewer
     name: conclusion-reviewer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: f03818126131
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
   - path: summarizer
     name: change-summarizer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: cb663682fae2
-      tools: 92dbf2d9c72e
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
+    servers:
+    - kind: RemoteMCPServer
+      name: repository
+      url: https://repository-tools.example.com/mcp
+      tools:
+        repository/list_commits: allowed
+        repository/read_file: allowed
   bindings:
   - path: assessor
     isolation: Shared
@@ -76,90 +63,6 @@ spec:
     isolation: Shared
     boundary: ""
     description: Summarize what changed since the last release.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
-    text: |
-      You decide whether a release may go out. Have the changes summarized and the risks assessed,
-      then let the conclusion be reviewed before you answer.
-  - path: assessor
-    template: false
-    digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
-    text: Say what the changes may break, and how one would notice.
-  - path: reviewer
-    template: false
-    digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
-    text: Name every claim that the evidence does not support.
-  - path: summarizer
-    template: false
-    digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
-    text: Summarize changes for somebody who did not write them.
-  inputs:
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
-    usedBy:
-    - ""
-    - assessor
-    - reviewer
-    - summarizer
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: RemoteMCPServer
-    name: repository
-    digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
-    usedBy:
-    - ""
-    - assessor
-    - summarizer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -234,6 +137,105 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
+    text: |
+      You decide whether a release may go out. Have the changes summarized and the risks assessed,
+      then let the conclusion be reviewed before you answer.
+  - path: assessor
+    template: false
+    digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
+    text: Say what the changes may break, and how one would notice.
+  - path: reviewer
+    template: false
+    digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
+    text: Name every claim that the evidence does not support.
+  - path: summarizer
+    template: false
+    digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
+    text: Summarize changes for somebody who did not write them.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.workerPoolNamespace: ""
+    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
+  harness:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: runtime
+    variant: kagent
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:d5539ffa04e8812199d9868052a862f8fa8207a97ad734bf111f07298b1c248c
+    fields:
+      kagent: 44136fa355b3
+      substrate: 8651a3fdd6ef
+      workload: f34947c20ed0
+  agent:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: release-manager
+    fields:
+      harnessRef: d2089846d1d9
+      template: 652d03e50b48
+  templates:
+  - path: ""
+    name: release-manager
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
+    fields:
+      description: 553db0adca1f
+      modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
+      systemPrompt: 5191f921bd8f
+      tools: 7615ae19815d
+    description: Decides whether a release may go out.
+  - path: assessor
+    name: risk-assessor
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
+    fields:
+      modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
+      systemPrompt: 1e174951a3ae
+      tools: 92dbf2d9c72e
+  - path: reviewer
+    name: conclusion-reviewer
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
+    fields:
+      modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
+      systemPrompt: f03818126131
+  - path: summarizer
+    name: change-summarizer
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
+    fields:
+      modelConfig: fd154e22b179
+      outputSchemaStrict: fcbcf165908d
+      systemPrompt: cb663682fae2
+      tools: 92dbf2d9c72e
+  inputs:
+  - apiVersion: api.kagent.dev/v1alpha3
+    kind: ModelConfig
+    name: default-model
+    digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
+    usedBy:
+    - ""
+    - assessor
+    - reviewer
+    - summarizer
+  - apiVersion: api.kagent.dev/v1alpha3
+    kind: RemoteMCPServer
+    name: repository
+    digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
+    usedBy:
+    - ""
+    - assessor
+    - summarizer
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -268,3 +270,7 @@ spec:
     actorTemplate: release-manager-runtime-reviewer-bfd6edaac244
     specDigest: sha256:6104153c0ee7facedd9fdb2e47d75e1f208c184af63762f9bae1c46a5dc7e5c4
     manifest: actortemplates/release-manager-runtime-reviewer-bfd6edaac244.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:15014151845db2d4c56b5b1d6b35e03eced0e9224363e0aeb8e39ce2764cc50f

@@ -4,11 +4,36 @@ metadata:
   namespace: agent-team
   name: incident-reviewer-python-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:0fdcd7dca72a507b66a8f5b435e5342237dd0c44af3500a52584c1640696f6a5
+  agents:
+  - path: ""
+    name: incident-reviewer
+    models:
+    - provider: OpenAI
+      model: gpt-6.1-terra
+      config: default-model
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: model-credentials
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+    text: Review the investigation for unsupported conclusions.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
+    spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
+    spec.substrate.workerPool: shared-pool
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
@@ -30,64 +55,11 @@ spec:
       systemPrompt: d94349f02c62
     labels:
       example.com/runtime: python
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-    text: Review the investigation for unsupported conclusions.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
     digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:e4b1c43551de085e615a704179fc358ab3b255686b532ed0e29bc5f5d9d53d65
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -104,3 +76,7 @@ spec:
     actorTemplate: incident-reviewer-python-runtime-aa51ed7f8004
     specDigest: sha256:e6e0333741de01d6083788690d40f60b55f8b12e111a26b87df18125460fed2e
     manifest: actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:697e9cb3a1ba2184daf48fd7d6480b3d54f5097a335556a2dabaa3cbe9689127

@@ -4,11 +4,66 @@ metadata:
   namespace: team
   name: aide-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:d5cf042d8fd56f810ca023b2446fc809fdfe3133ccacb1ee778a8a449c637724
+  agents:
+  - path: ""
+    name: aide
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: judge
+    name: judge
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  bindings:
+  - path: judge
+    isolation: Dedicated
+    boundary: judge
+    description: Judges.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: judge
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - http://kagent-apply.kagent:8085
+    - https://api.openai.com:443
+  - boundary: judge
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+    text: You are aide.
+  - path: judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.tools.url: http://kagent-apply.kagent:8085
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -39,20 +94,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 5d9a6bc96ef7
       tools: 3dd1d4c5b3aa
-  bindings:
-  - path: judge
-    isolation: Dedicated
-    boundary: judge
-    description: Judges.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
-    text: You are aide.
-  - path: judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -67,72 +108,6 @@ spec:
     digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
     usedBy:
     - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -165,3 +140,7 @@ spec:
     actorTemplate: aide-runtime-judge-f8086331043c
     specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
     manifest: actortemplates/aide-runtime-judge-f8086331043c.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:473a38e1cebb819950df3708a44c3fb0c6b1707db78e769bfebc376d0fc540a8

@@ -4,11 +4,66 @@ metadata:
   namespace: team
   name: caller-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:bf6939b183d4bfe9b79c7c55eeb99d3a4ca177db8003c3c6ebe7b70be5bd3642
+  agents:
+  - path: ""
+    name: caller
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: judge
+    name: judge
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  bindings:
+  - path: judge
+    isolation: Dedicated
+    boundary: judge
+    description: Judges.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: judge
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - http://kagent-apply.kagent:8085
+    - https://api.openai.com:443
+  - boundary: judge
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:4e6496ba3d43fe39c8bf03361b577350768ebb4572c21a917d9025951d60e63a
+    text: You are caller.
+  - path: judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.tools.url: http://kagent-apply.kagent:8085
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -39,20 +94,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 5d9a6bc96ef7
       tools: 3dd1d4c5b3aa
-  bindings:
-  - path: judge
-    isolation: Dedicated
-    boundary: judge
-    description: Judges.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:4e6496ba3d43fe39c8bf03361b577350768ebb4572c21a917d9025951d60e63a
-    text: You are caller.
-  - path: judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -67,72 +108,6 @@ spec:
     digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
     usedBy:
     - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -165,3 +140,7 @@ spec:
     actorTemplate: caller-runtime-judge-5f7bbab0f38b
     specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
     manifest: actortemplates/caller-runtime-judge-5f7bbab0f38b.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:3a4a7b5147708c889f5af5b942b37d94a5d5fc221a51b16a0198afc29d7b9079

@@ -4,11 +4,122 @@ metadata:
   namespace: team
   name: chief-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:9b401ea37c2a02d9f554313cc1f9d44ed1b4d6aaaa7a98c036ec8e661f1cb1f3
+  agents:
+  - path: ""
+    name: chief
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: aide
+    name: aide
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: aide/judge
+    name: judge
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: team
+    name: crew
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: team/hand
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: aide
+    isolation: Shared
+    boundary: ""
+    description: Aids.
+  - path: aide/judge
+    isolation: Dedicated
+    boundary: aide/judge
+    description: Judges.
+  - path: team
+    isolation: Dedicated
+    boundary: team
+    description: Works.
+  - path: team/hand
+    isolation: Shared
+    boundary: team
+    description: Helps.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: aide/judge
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: team
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - http://kagent-apply.kagent:8085
+    - https://api.openai.com:443
+  - boundary: aide/judge
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  - boundary: team
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
+    text: You are chief.
+  - path: aide
+    template: false
+    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+    text: You are aide.
+  - path: aide/judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  - path: team
+    template: false
+    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+    text: You are crew.
+  - path: team/hand
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.tools.url: http://kagent-apply.kagent:8085
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -67,44 +178,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 9acd3966b67b
     description: Not what its bindings say.
-  bindings:
-  - path: aide
-    isolation: Shared
-    boundary: ""
-    description: Aids.
-  - path: aide/judge
-    isolation: Dedicated
-    boundary: aide/judge
-    description: Judges.
-  - path: team
-    isolation: Dedicated
-    boundary: team
-    description: Works.
-  - path: team/hand
-    isolation: Shared
-    boundary: team
-    description: Helps.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
-    text: You are chief.
-  - path: aide
-    template: false
-    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
-    text: You are aide.
-  - path: aide/judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
-  - path: team
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: team/hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -123,85 +196,6 @@ spec:
     usedBy:
     - aide/judge
     - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: aide/judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: team
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: aide/judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
-  - boundary: team
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -254,3 +248,7 @@ spec:
     actorTemplate: chief-runtime-team-59c3c22a3bfb
     specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
     manifest: actortemplates/chief-runtime-team-59c3c22a3bfb.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:13b676ca8adee7b312fda3abf0b8e0c7866b1e4df478e91c2cc841544947ef9e

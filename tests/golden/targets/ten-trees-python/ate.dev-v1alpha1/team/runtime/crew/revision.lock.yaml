@@ -4,11 +4,57 @@ metadata:
   namespace: team
   name: crew-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:dfea6e0c821d88f592a86c9a27ac1cfd1e424aa4281b177383a8fd87b787158a
+  agents:
+  - path: ""
+    name: crew
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: hand
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: hand
+    isolation: Shared
+    boundary: ""
+    description: Helps.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+    text: You are crew.
+  - path: hand
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -40,20 +86,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 9acd3966b67b
     description: Not what its bindings say.
-  bindings:
-  - path: hand
-    isolation: Shared
-    boundary: ""
-    description: Helps.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -66,54 +98,6 @@ spec:
     kind: RemoteMCPServer
     name: search
     digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -135,3 +119,7 @@ spec:
     actorTemplate: crew-runtime-10ab9fba3b86
     specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
     manifest: actortemplates/crew-runtime-10ab9fba3b86.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:ae96da4dad446d001aca0bf227d7da2e6e9b84fe99877a6f5ce3a82859899730

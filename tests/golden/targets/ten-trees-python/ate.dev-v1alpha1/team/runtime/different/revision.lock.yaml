@@ -4,11 +4,90 @@ metadata:
   namespace: team
   name: different-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:89e6ea1760c6f3cc21cf1b17a678b7c2565f214dac15958939c1fb319bc1ea32
+  agents:
+  - path: ""
+    name: different
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: one
+    name: opener
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: events
+      url: https://events.example.com/sse
+      tools:
+        events/subscribe: allowed
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/open: allowed
+  - path: two
+    name: thinker
+    models:
+    - provider: Anthropic
+      model: claude-haiku-4-5
+      config: other
+      options:
+        maxTokens: "4096"
+  bindings:
+  - path: one
+    isolation: Shared
+    boundary: ""
+    description: Opens.
+  - path: two
+    isolation: Shared
+    boundary: ""
+    description: Only thinks.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: ANTHROPIC_API_KEY
+    name: llm
+    key: token
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.anthropic.com:443
+    - https://api.openai.com:443
+    - https://events.example.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:929367d45cfe553542383dc3a69f815952423cd586a61422580128a0723a7c50
+    text: You are different.
+  - path: one
+    template: false
+    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
+    text: You are opener.
+  - path: two
+    template: false
+    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
+    text: You are thinker.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -47,28 +126,6 @@ spec:
       harnesses: 29b2f9291380
       modelConfig: feb03dfc4783
       systemPrompt: 333ea9c5c2aa
-  bindings:
-  - path: one
-    isolation: Shared
-    boundary: ""
-    description: Opens.
-  - path: two
-    isolation: Shared
-    boundary: ""
-    description: Only thinks.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:929367d45cfe553542383dc3a69f815952423cd586a61422580128a0723a7c50
-    text: You are different.
-  - path: one
-    template: false
-    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
-    text: You are opener.
-  - path: two
-    template: false
-    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
-    text: You are thinker.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -96,58 +153,6 @@ spec:
     usedBy:
     - ""
     - one
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: ANTHROPIC_API_KEY
-    name: llm
-    key: token
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.anthropic.com:443
-    - https://api.openai.com:443
-    - https://events.example.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -174,3 +179,7 @@ spec:
     actorTemplate: different-runtime-54983f4c280e
     specDigest: sha256:39a60b7cb53068be7966f894011a3c24ecf1f1c090178e93a51b674a87df35ac
     manifest: actortemplates/different-runtime-54983f4c280e.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:5b3237fad52160acc84ff2f4f7813f6731e48ac436eb2960fe37c1c1337fcc6c

@@ -4,11 +4,47 @@ metadata:
   namespace: team
   name: headers-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:a2c3237daf9a56db4194f239134f27a1a424c1140c14d6d0e915b066f94f8d4e
+  agents:
+  - path: ""
+    name: headers
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: tickets.v2
+      url: https://tickets.example.com/mcp
+      tools:
+        tickets.v2/get_ticket: allowed
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: ""
+    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+    name: tickets
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://tickets.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:bd4657af3d55ce3ef23dadcfebb04499b945ab2bdffab9f2439bf390e6342c58
+    text: You are headers.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -30,82 +66,20 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 2f330de8500b
       tools: 9a5ed79aa2d1
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:bd4657af3d55ce3ef23dadcfebb04499b945ab2bdffab9f2439bf390e6342c58
-    text: You are headers.
   inputs:
   - apiVersion: v1
     kind: ConfigMap
     name: settings
     key: region
     digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-    usedBy:
-    - ""
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: main
     digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
   - apiVersion: kagent.dev/v1alpha2
     kind: RemoteMCPServer
     name: tickets.v2
     digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-    name: tickets
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://tickets.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -125,3 +99,7 @@ spec:
     actorTemplate: headers-runtime-418e1b0ad33e
     specDigest: sha256:c2a671f66c69698c28c82059d75745020ab3bc55444e2e6e3a43310576a09cfd
     manifest: actortemplates/headers-runtime-418e1b0ad33e.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:8350a191996d140465ffd2d78a0bf8ab44db7f57dbbfec11f3019ea6a1fab657

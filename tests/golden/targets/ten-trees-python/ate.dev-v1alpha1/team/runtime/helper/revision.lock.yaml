@@ -4,11 +4,36 @@ metadata:
   namespace: team
   name: helper-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:d080d8742127bc45994f897b6d5c1c7c4cca3566e891ba2bc0aa498a2883f2f9
+  agents:
+  - path: ""
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -31,64 +56,11 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 9acd3966b67b
     description: Not what its bindings say.
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: main
     digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -105,3 +77,7 @@ spec:
     actorTemplate: helper-runtime-cadea5d33753
     specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
     manifest: actortemplates/helper-runtime-cadea5d33753.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:c14bad02720129589deea2722d9f4c5792009594e1a3f400be45cffaeb89809a

@@ -4,11 +4,120 @@ metadata:
   namespace: team
   name: incident-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:25c2ebecc18e53d44242e7fe21413795834f7450352da19dc275ad2771ad6593
+  agents:
+  - path: ""
+    name: incident
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: researcher
+    name: opener
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: events
+      url: https://events.example.com/sse
+      tools:
+        events/subscribe: allowed
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/open: allowed
+  - path: reviewer
+    name: judge
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  - path: writer
+    name: thinker
+    models:
+    - provider: Anthropic
+      model: claude-haiku-4-5
+      config: other
+      options:
+        maxTokens: "4096"
+  bindings:
+  - path: researcher
+    isolation: Shared
+    boundary: ""
+    description: Researches.
+  - path: reviewer
+    isolation: Dedicated
+    boundary: reviewer
+    description: Reviews.
+  - path: writer
+    isolation: Shared
+    boundary: ""
+    description: Writes.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: ANTHROPIC_API_KEY
+    name: llm
+    key: token
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  - boundary: reviewer
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - http://kagent-apply.kagent:8085
+    - https://api.anthropic.com:443
+    - https://api.openai.com:443
+    - https://events.example.com:443
+    - https://search.example.com:443
+  - boundary: reviewer
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:e76a3ff1327bfaac4be6605777d67c600e18c5d4b92002574be959fe44863584
+    text: You are incident.
+  - path: researcher
+    template: false
+    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
+    text: You are opener.
+  - path: reviewer
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  - path: writer
+    template: false
+    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
+    text: You are thinker.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.tools.url: http://kagent-apply.kagent:8085
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -56,36 +165,6 @@ spec:
       harnesses: 29b2f9291380
       modelConfig: feb03dfc4783
       systemPrompt: 333ea9c5c2aa
-  bindings:
-  - path: researcher
-    isolation: Shared
-    boundary: ""
-    description: Researches.
-  - path: reviewer
-    isolation: Dedicated
-    boundary: reviewer
-    description: Reviews.
-  - path: writer
-    isolation: Shared
-    boundary: ""
-    description: Writes.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:e76a3ff1327bfaac4be6605777d67c600e18c5d4b92002574be959fe44863584
-    text: You are incident.
-  - path: researcher
-    template: false
-    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
-    text: You are opener.
-  - path: reviewer
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
-  - path: writer
-    template: false
-    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
-    text: You are thinker.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -115,79 +194,6 @@ spec:
     - ""
     - researcher
     - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:e0ff883083e0910fe4f3c03f30f0287de86dd0026c7b18ed46a6544b751dfdf8
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: ANTHROPIC_API_KEY
-    name: llm
-    key: token
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: reviewer
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.anthropic.com:443
-    - https://api.openai.com:443
-    - https://events.example.com:443
-    - https://search.example.com:443
-  - boundary: reviewer
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -229,3 +235,7 @@ spec:
     actorTemplate: incident-runtime-reviewer-8b05aa7e6c49
     specDigest: sha256:8701ef7dc60d5692cad1de3f784bff705b0c2e9a07de4c04d11b0df6600a088a
     manifest: actortemplates/incident-runtime-reviewer-8b05aa7e6c49.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:f7c47dab67180f45697cd6b068fb55a8588cd429264cd41be7bb49c7e692b2df

@@ -4,11 +4,43 @@ metadata:
   namespace: team
   name: judge-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:1ae316f6af40cb8a70c0f9de17c7e33e15b9dd8fba307f1e25a71a30c6bd97ac
+  agents:
+  - path: ""
+    name: judge
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -30,71 +62,15 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 5d9a6bc96ef7
       tools: 3dd1d4c5b3aa
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: main
     digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
   - apiVersion: kagent.dev/v1alpha2
     kind: RemoteMCPServer
     name: search
     digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -113,3 +89,7 @@ spec:
     actorTemplate: judge-runtime-af1ef12b57ae
     specDigest: sha256:42b0070a450374a50355e084c5daa19e50d6e144008c077a28221398d9fdd6f9
     manifest: actortemplates/judge-runtime-af1ef12b57ae.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:efdcdc16246a7907e6dea203e80a9f50cc8cbb42c316c3b0e2816e81b756e47f

@@ -4,11 +4,64 @@ metadata:
   namespace: team
   name: pair-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:a76b8aa239653caa31d76acfadeb9ba350df7a1ea114ca95ffde280de7bd59f1
+  agents:
+  - path: ""
+    name: pair
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: first
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: second
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: first
+    isolation: Shared
+    boundary: ""
+    description: Goes first.
+  - path: second
+    isolation: Shared
+    boundary: ""
+    description: Goes second.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
+    text: You are pair.
+  - path: first
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  - path: second
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -50,28 +103,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 9acd3966b67b
     description: Not what its bindings say.
-  bindings:
-  - path: first
-    isolation: Shared
-    boundary: ""
-    description: Goes first.
-  - path: second
-    isolation: Shared
-    boundary: ""
-    description: Goes second.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
-    text: You are pair.
-  - path: first
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  - path: second
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -81,51 +112,6 @@ spec:
     - ""
     - first
     - second
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -144,3 +130,7 @@ spec:
     actorTemplate: pair-runtime-9c14c8d3d886
     specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
     manifest: actortemplates/pair-runtime-9c14c8d3d886.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:4a3a0018dc1163f916796c6d3229dce3143220bda0cb436e7e9f4bba6ffa345f

@@ -4,11 +4,36 @@ metadata:
   namespace: team
   name: plain-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:58862096763e64336b59be86abde47fbac4d7b96d57cabd382bc398494be358f
+  agents:
+  - path: ""
+    name: plain
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
+    text: You are plain.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -31,64 +56,11 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: b324b6892e83
     description: Answers.
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
-    text: You are plain.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: main
     digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -105,3 +77,7 @@ spec:
     actorTemplate: plain-runtime-578865b9bc21
     specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
     manifest: actortemplates/plain-runtime-578865b9bc21.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:a74616c1e029a2336b04cf1cea7557341dd5c409d8cd4b04b081b61bd3896c1f

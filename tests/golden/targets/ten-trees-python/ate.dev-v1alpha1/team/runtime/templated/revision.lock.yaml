@@ -4,11 +4,44 @@ metadata:
   namespace: team
   name: templated-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:107fa385bf69f15268675fec82506ec305c5a0c20adb748f2b86427b803eb3db
+  agents:
+  - path: ""
+    name: templated
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+        search/open: allowed
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+  prompts:
+  - path: ""
+    template: true
+    digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
+    text: "You are templated with <find> <open> \nBe brief.\n"
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -31,78 +64,20 @@ spec:
       promptTemplate: 44d5e9444b4e
       systemPrompt: 80b55ebb0ad0
       tools: 4e09d60c9c79
-  bindings: []
-  prompts:
-  - path: ""
-    template: true
-    digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
-    text: "You are templated with <find> <open> \nBe brief.\n"
   inputs:
   - apiVersion: v1
     kind: ConfigMap
     name: settings
     key: tone
     digest: sha256:213c22ed7234eb11116e1e88f314c73cb3a019b5c87fe224b6ce5665bd9ec50e
-    usedBy:
-    - ""
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: main
     digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
   - apiVersion: kagent.dev/v1alpha2
     kind: RemoteMCPServer
     name: search
     digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -121,3 +96,7 @@ spec:
     actorTemplate: templated-runtime-ec86a70159b5
     specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
     manifest: actortemplates/templated-runtime-ec86a70159b5.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:f79af38d28bb577c8acc594ba76dbf2308afd6061dca5dd7cca57f8f0b4eb7ca

@@ -4,11 +4,38 @@ metadata:
   namespace: team
   name: thinker-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:100fc7395551d4389d18b2b22f76bf15331a564eefd0d7672c316ac7f6e571a0
+  agents:
+  - path: ""
+    name: thinker
+    models:
+    - provider: Anthropic
+      model: claude-haiku-4-5
+      config: other
+      options:
+        maxTokens: "4096"
+  bindings: []
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: ANTHROPIC_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.anthropic.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
+    text: You are thinker.
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -29,64 +56,11 @@ spec:
       harnesses: 29b2f9291380
       modelConfig: feb03dfc4783
       systemPrompt: 333ea9c5c2aa
-  bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
-    text: You are thinker.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: other
     digest: sha256:0f1903bec373db95b328a7cfae58f3def1abbbec5e2865f40211f3ac3a284aa7
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: ANTHROPIC_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.anthropic.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -104,3 +78,7 @@ spec:
     actorTemplate: thinker-runtime-5807d5ab0b60
     specDigest: sha256:c362b946bfcec488d197470624fa3fd8e4f13231d40d68884756c1797c2e3b62
     manifest: actortemplates/thinker-runtime-5807d5ab0b60.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:16b57725df8268814041e420231c4f09629e68ca0daf5533c3ea4f89a55a1d5a

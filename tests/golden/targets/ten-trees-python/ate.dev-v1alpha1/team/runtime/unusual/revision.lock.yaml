@@ -6,11 +6,56 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:af60a41c0d9ecae223219c21688da730b0900ca126b177cabb3adb19d14e733c
+  agents:
+  - path: ""
+    name: unusual
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: teller
+    name: strange
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: teller
+    isolation: Shared
+    boundary: ""
+    description: 'Says: "Größe" \ ${HOME}'
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+    text: |
+      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+      Größe 大小 🚀
+  - path: teller
+    template: false
+    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+    text: |
+      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+      Größe 大小 🚀
   target: ate.dev/v1alpha1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -40,26 +85,6 @@ spec:
       harnesses: 29b2f9291380
       modelConfig: 148f74ffe8f1
       systemPrompt: 81718e98c9c4
-  bindings:
-  - path: teller
-    isolation: Shared
-    boundary: ""
-    description: 'Says: "Größe" \ ${HOME}'
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-      Größe 大小 🚀
-  - path: teller
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-      Größe 大小 🚀
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -68,51 +93,6 @@ spec:
     usedBy:
     - ""
     - teller
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.pauseImage
-    digest: sha256:a720708305976797aae9fc9237c558c6a5716accf578048aa120fe0a2157f684
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -131,3 +111,7 @@ spec:
     actorTemplate: unusual-runtime-7351a4281fed
     specDigest: sha256:8e33db0afb7dd185f36f1f75f3b918d2ae6943b8edc86bb290cd8aec20639479
     manifest: actortemplates/unusual-runtime-7351a4281fed.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:c1df7b4c5d6695a760329ae05246cefea14390ecdc8b353072de9bb05c627d81

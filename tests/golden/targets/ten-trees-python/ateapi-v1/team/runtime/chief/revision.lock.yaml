@@ -4,69 +4,49 @@ metadata:
   namespace: team
   name: chief-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:a9ae973852ff4b94644208a0b505b6d5da95bca56a5892fa6182bfec13484119
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: chief
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:7b6c28c9b88ee1d233dfebde52536b7d3f53b7d5f179186f873028d5e65c8979
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 0f42a353f536
-      tools: a3acf8cdb2b8
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
   - path: aide
     name: aide
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 7e418a9ebd64
-      tools: ba2faeb90f3a
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
   - path: aide/judge
     name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: team
     name: crew
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af595ea5f50c
-      tools: c72bccccf9e1
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: team/hand
     name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
   bindings:
   - path: aide
     isolation: Shared
@@ -84,115 +64,6 @@ spec:
     isolation: Shared
     boundary: team
     description: Helps.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
-    text: You are chief.
-  - path: aide
-    template: false
-    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
-    text: You are aide.
-  - path: aide/judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
-  - path: team
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: team/hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - aide
-    - aide/judge
-    - team
-    - team/hand
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-    - aide/judge
-    - team
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -286,6 +157,113 @@ spec:
         ports:
           numbers:
           - 443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
+    text: You are chief.
+  - path: aide
+    template: false
+    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+    text: You are aide.
+  - path: aide/judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  - path: team
+    template: false
+    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+    text: You are crew.
+  - path: team/hand
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: chief
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:7b6c28c9b88ee1d233dfebde52536b7d3f53b7d5f179186f873028d5e65c8979
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 0f42a353f536
+      tools: a3acf8cdb2b8
+  - path: aide
+    name: aide
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 7e418a9ebd64
+      tools: ba2faeb90f3a
+  - path: aide/judge
+    name: judge
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 5d9a6bc96ef7
+      tools: 3dd1d4c5b3aa
+  - path: team
+    name: crew
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: af595ea5f50c
+      tools: c72bccccf9e1
+  - path: team/hand
+    name: helper
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+    fields:
+      description: bcbcce5a913b
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 9acd3966b67b
+    description: Not what its bindings say.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - aide
+    - aide/judge
+    - team
+    - team/hand
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - aide/judge
+    - team
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -338,3 +316,7 @@ spec:
     actorTemplate: chief-runtime-team-6526377d2ab7
     specDigest: sha256:e959ab1a3483ac51b0cf8037bd32a7913a51be91c077edb779139f2480107685
     manifest: actortemplates/chief-runtime-team-6526377d2ab7.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:4ccf608c75e397b6ce9b2b5e88bc0522b784b014635299b43d8c65390188d6a7

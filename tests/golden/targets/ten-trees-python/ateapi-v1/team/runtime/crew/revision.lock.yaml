@@ -4,119 +4,30 @@ metadata:
   namespace: team
   name: crew-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:a3b9dc49eb7b0a0fe5d6fc5394260e70e1826a3be791d6338a71b48f75ba53cf
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: crew
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af595ea5f50c
-      tools: c72bccccf9e1
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: hand
     name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
   bindings:
   - path: hand
     isolation: Shared
     boundary: ""
     description: Helps.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - hand
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -150,6 +61,67 @@ spec:
         ports:
           numbers:
           - 443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+    text: You are crew.
+  - path: hand
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: crew
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: af595ea5f50c
+      tools: c72bccccf9e1
+  - path: hand
+    name: helper
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+    fields:
+      description: bcbcce5a913b
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 9acd3966b67b
+    description: Not what its bindings say.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - hand
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -171,3 +143,7 @@ spec:
     actorTemplate: crew-runtime-dcce3b72bf24
     specDigest: sha256:2b9971926ec82cb2fcf430d0b060b4e7f3a7d03bd4e67fc656f5da9bcdb88f67
     manifest: actortemplates/crew-runtime-dcce3b72bf24.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:0663825b6b7ae78bd2fea1e6e7e7883701dbc66ad6ee649820132b58f4275330

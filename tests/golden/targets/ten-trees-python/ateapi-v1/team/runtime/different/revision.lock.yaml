@@ -4,49 +4,44 @@ metadata:
   namespace: team
   name: different-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:8a95b1628ed8cca03bd1629046df9d5b22f2ad2622953777a405241ef1383a39
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: different
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:48fac5cc3e688942ace6b00f40ef1d16803f31b8fa3b8598e0d5233abdc8af97
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 63dac67207f4
-      tools: c6455c489c28
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: one
     name: opener
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af42884c58a7
-      tools: ff4461e344ed
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: events
+      url: https://events.example.com/sse
+      tools:
+        events/subscribe: allowed
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/open: allowed
   - path: two
     name: thinker
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:1490855d541fe1eaee1bf69338d5c5df6b166402cfab37fa7d10e66bdd2e087e
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: feb03dfc4783
-      systemPrompt: 333ea9c5c2aa
+    models:
+    - provider: Anthropic
+      model: claude-haiku-4-5
+      config: other
+      options:
+        maxTokens: "4096"
   bindings:
   - path: one
     isolation: Shared
@@ -56,95 +51,6 @@ spec:
     isolation: Shared
     boundary: ""
     description: Only thinks.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:929367d45cfe553542383dc3a69f815952423cd586a61422580128a0723a7c50
-    text: You are different.
-  - path: one
-    template: false
-    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
-    text: You are opener.
-  - path: two
-    template: false
-    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
-    text: You are thinker.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - one
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: other
-    digest: sha256:0f1903bec373db95b328a7cfae58f3def1abbbec5e2865f40211f3ac3a284aa7
-    usedBy:
-    - two
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: events
-    digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
-    usedBy:
-    - one
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-    - one
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -209,6 +115,93 @@ spec:
         ports:
           numbers:
           - 443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:929367d45cfe553542383dc3a69f815952423cd586a61422580128a0723a7c50
+    text: You are different.
+  - path: one
+    template: false
+    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
+    text: You are opener.
+  - path: two
+    template: false
+    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
+    text: You are thinker.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: different
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:48fac5cc3e688942ace6b00f40ef1d16803f31b8fa3b8598e0d5233abdc8af97
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 63dac67207f4
+      tools: c6455c489c28
+  - path: one
+    name: opener
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: af42884c58a7
+      tools: ff4461e344ed
+  - path: two
+    name: thinker
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:1490855d541fe1eaee1bf69338d5c5df6b166402cfab37fa7d10e66bdd2e087e
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: feb03dfc4783
+      systemPrompt: 333ea9c5c2aa
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - one
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: other
+    digest: sha256:0f1903bec373db95b328a7cfae58f3def1abbbec5e2865f40211f3ac3a284aa7
+    usedBy:
+    - two
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: events
+    digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
+    usedBy:
+    - one
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - ""
+    - one
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -235,3 +228,7 @@ spec:
     actorTemplate: different-runtime-06979c61717c
     specDigest: sha256:83f8dff04a44ce1d8e98dd34f36d1ea50140a4151346552fd17172f5bd454884
     manifest: actortemplates/different-runtime-06979c61717c.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:9fd6713b4193bfc6c87437f3a2c80228c0dffa3eaf5b2469711664c2f6e1fbb5

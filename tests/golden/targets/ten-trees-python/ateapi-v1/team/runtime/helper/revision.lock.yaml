@@ -4,95 +4,14 @@ metadata:
   namespace: team
   name: helper-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:0e0d8b0dd0fb3f10ef15246d763eccf80a18893d50ea455d7e840d2268ce464c
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
   bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -119,6 +38,47 @@ spec:
           - header: authorization
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: helper
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+    fields:
+      description: bcbcce5a913b
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 9acd3966b67b
+    description: Not what its bindings say.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -135,3 +95,7 @@ spec:
     actorTemplate: helper-runtime-3020423ead12
     specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
     manifest: actortemplates/helper-runtime-3020423ead12.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:9a629e9d2f3ea4ca18e658aa91ed9511d9b9e295788b5723dd7bea544df1ffe5

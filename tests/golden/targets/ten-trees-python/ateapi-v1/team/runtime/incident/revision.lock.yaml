@@ -4,58 +4,56 @@ metadata:
   namespace: team
   name: incident-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:7372c0fd9eadac084799887f4148f9c982b8b8e96343a88606989298c5a1c783
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: incident
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:a17e13e2a55bb22c4f09b96fd0bd919251b1fca91714692aae1b221d6b32c4fc
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 14e0ffeb2d7c
-      tools: 1fb02a5ab944
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: researcher
     name: opener
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af42884c58a7
-      tools: ff4461e344ed
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: events
+      url: https://events.example.com/sse
+      tools:
+        events/subscribe: allowed
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/open: allowed
   - path: reviewer
     name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
   - path: writer
     name: thinker
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:1490855d541fe1eaee1bf69338d5c5df6b166402cfab37fa7d10e66bdd2e087e
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: feb03dfc4783
-      systemPrompt: 333ea9c5c2aa
+    models:
+    - provider: Anthropic
+      model: claude-haiku-4-5
+      config: other
+      options:
+        maxTokens: "4096"
   bindings:
   - path: researcher
     isolation: Shared
@@ -69,115 +67,6 @@ spec:
     isolation: Shared
     boundary: ""
     description: Writes.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:e76a3ff1327bfaac4be6605777d67c600e18c5d4b92002574be959fe44863584
-    text: You are incident.
-  - path: researcher
-    template: false
-    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
-    text: You are opener.
-  - path: reviewer
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
-  - path: writer
-    template: false
-    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
-    text: You are thinker.
-  inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - researcher
-    - reviewer
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: other
-    digest: sha256:0f1903bec373db95b328a7cfae58f3def1abbbec5e2865f40211f3ac3a284aa7
-    usedBy:
-    - writer
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: events
-    digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
-    usedBy:
-    - researcher
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-    - researcher
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-    - reviewer
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.tools.url
-    digest: sha256:7dbc54eb3a2b06b7b03673490c107fbc41175bd6532624b50eebef369bdfcb09
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -279,6 +168,109 @@ spec:
         ports:
           numbers:
           - 443
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:e76a3ff1327bfaac4be6605777d67c600e18c5d4b92002574be959fe44863584
+    text: You are incident.
+  - path: researcher
+    template: false
+    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
+    text: You are opener.
+  - path: reviewer
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  - path: writer
+    template: false
+    digest: sha256:e4455e32c7df5fc8992697bd7225260f55891ce336a5642b79cd01b2eaed4c10
+    text: You are thinker.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: incident
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:a17e13e2a55bb22c4f09b96fd0bd919251b1fca91714692aae1b221d6b32c4fc
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 14e0ffeb2d7c
+      tools: 1fb02a5ab944
+  - path: researcher
+    name: opener
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: af42884c58a7
+      tools: ff4461e344ed
+  - path: reviewer
+    name: judge
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 5d9a6bc96ef7
+      tools: 3dd1d4c5b3aa
+  - path: writer
+    name: thinker
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:1490855d541fe1eaee1bf69338d5c5df6b166402cfab37fa7d10e66bdd2e087e
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: feb03dfc4783
+      systemPrompt: 333ea9c5c2aa
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - researcher
+    - reviewer
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: other
+    digest: sha256:0f1903bec373db95b328a7cfae58f3def1abbbec5e2865f40211f3ac3a284aa7
+    usedBy:
+    - writer
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: events
+    digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
+    usedBy:
+    - researcher
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - ""
+    - researcher
+    - reviewer
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -320,3 +312,7 @@ spec:
     actorTemplate: incident-runtime-reviewer-135e4d01e726
     specDigest: sha256:7eed15d216aaeacd83ded2ccc583e73f61a9dcef153d0ff5a7496b70ed86c7ca
     manifest: actortemplates/incident-runtime-reviewer-135e4d01e726.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:e215d3c6d3deea357d1de8676e4c824802019b2f4ff97f9b5c8e8a8f3aedd2da

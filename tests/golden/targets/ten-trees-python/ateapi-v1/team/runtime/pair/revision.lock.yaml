@@ -4,11 +4,82 @@ metadata:
   namespace: team
   name: pair-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:0e3b98d519b94c1ddb92d2bba987391d0016885c6e06006a5b345317935ba882
+  agents:
+  - path: ""
+    name: pair
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: first
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: second
+    name: helper
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: first
+    isolation: Shared
+    boundary: ""
+    description: Goes first.
+  - path: second
+    isolation: Shared
+    boundary: ""
+    description: Goes second.
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
+    text: You are pair.
+  - path: first
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  - path: second
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
   target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -50,28 +121,6 @@ spec:
       modelConfig: 148f74ffe8f1
       systemPrompt: 9acd3966b67b
     description: Not what its bindings say.
-  bindings:
-  - path: first
-    isolation: Shared
-    boundary: ""
-    description: Goes first.
-  - path: second
-    isolation: Shared
-    boundary: ""
-    description: Goes second.
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
-    text: You are pair.
-  - path: first
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  - path: second
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -81,81 +130,6 @@ spec:
     - ""
     - first
     - second
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -174,3 +148,7 @@ spec:
     actorTemplate: pair-runtime-3818f913431a
     specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
     manifest: actortemplates/pair-runtime-3818f913431a.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:a4747782410901e26568d0844daf1d7813ba88a115238df3faf7c26070a0311a

@@ -4,113 +4,27 @@ metadata:
   namespace: team
   name: twice-runtime
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:f9dcf5042355df0fdc6d94ba39c1d92ad5176fe86957598fef1e842750174e5a
-  target: ateapi/v1
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
-  templates:
+  agents:
   - path: ""
     name: twice
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: f2818218e80d
-      tools: 862ad8c17629
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+    servers:
+    - kind: RemoteMCPServer
+      name: search
+      url: https://search.example.com/mcp
+      tools:
+        search/find: allowed
+        search/open: allowed
+    - kind: RemoteMCPServer
+      name: tickets.v2
+      url: https://tickets.example.com/mcp
+      tools:
+        tickets.v2/get_ticket: allowed
+        tickets.v2/list_tickets: allowed
   bindings: []
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
-    text: You are twice.
-  inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: settings
-    key: region
-    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-    usedBy:
-    - ""
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - ""
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: tickets.v2
-    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
   artifacts: []
   credentials:
   - boundary: ""
@@ -162,6 +76,59 @@ spec:
           replaceHeaders:
           - header: authorization
             credentialUri: ate-secret://k8s.io/default/team/tickets/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
+    text: You are twice.
+  target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: twice
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: f2818218e80d
+      tools: 862ad8c17629
+  inputs:
+  - apiVersion: v1
+    kind: ConfigMap
+    name: settings
+    key: region
+    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: tickets.v2
+    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -181,3 +148,7 @@ spec:
     actorTemplate: twice-runtime-a66529044fe2
     specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
     manifest: actortemplates/twice-runtime-a66529044fe2.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:dbf544f8d44eb19841dd243647be4aee882203993d5251c46b89d1b543531f80

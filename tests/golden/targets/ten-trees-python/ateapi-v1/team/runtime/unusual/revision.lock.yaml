@@ -6,11 +6,74 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  schema:
-    version: 1
-    revision: 1
-  revision: sha256:48b56f414303c9b149f4fe350b931e228dc2539b703bd7e45dbf90281341ba0d
+  agents:
+  - path: ""
+    name: unusual
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  - path: teller
+    name: strange
+    models:
+    - provider: OpenAI
+      model: gpt-5-mini
+      config: main
+  bindings:
+  - path: teller
+    isolation: Shared
+    boundary: ""
+    description: 'Says: "Größe" \ ${HOME}'
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+    text: |
+      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+      Größe 大小 🚀
+  - path: teller
+    template: false
+    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+    text: |
+      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+      Größe 大小 🚀
   target: ateapi/v1
+  settings:
+    spec.controller.name: kagent-controller
+    spec.controller.namespace: kagent
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.snapshotLocation: s3://snapshots/golden
+    spec.substrate.workerPool: shared
+    spec.substrate.workerPoolNamespace: ""
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
@@ -40,26 +103,6 @@ spec:
       harnesses: 29b2f9291380
       modelConfig: 148f74ffe8f1
       systemPrompt: 81718e98c9c4
-  bindings:
-  - path: teller
-    isolation: Shared
-    boundary: ""
-    description: 'Says: "Größe" \ ${HOME}'
-  prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-      Größe 大小 🚀
-  - path: teller
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-      Größe 大小 🚀
   inputs:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
@@ -68,81 +111,6 @@ spec:
     usedBy:
     - ""
     - teller
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.name
-    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.controller.namespace
-    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.previewGates
-    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.resources
-    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.snapshotLocation
-    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPool
-    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
-    usedBy:
-    - ""
-  - apiVersion: render.kagent.dev/v1alpha1
-    kind: RenderConfig
-    name: kagent-render
-    key: spec.substrate.workerPoolNamespace
-    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
-    usedBy:
-    - ""
-  artifacts: []
-  credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
-  egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
     record: kagent-runtime
     version: "1"
@@ -161,3 +129,7 @@ spec:
     actorTemplate: unusual-runtime-e4e28c89296f
     specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
     manifest: actortemplates/unusual-runtime-e4e28c89296f.yaml
+  schema:
+    version: 2
+    revision: 1
+  revision: sha256:fee3f0cbe0e858f9fec6014636fb4fc41ef98c81b1e702fa122a55c6196d0f1b

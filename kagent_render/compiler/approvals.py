@@ -1,0 +1,62 @@
+"""Work out which MCP tools an agent can call and which need approval, for its lock and for the review."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Final
+
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool
+from kagent_render.manifests.hub import Variant
+from kagent_render.manifests.toolpins import PinnedTool
+
+APPROVAL_REQUIRED: Final = "required"
+APPROVAL_AMBIGUOUS: Final = "required by only some bindings"
+APPROVAL_NOT_REQUIRED: Final = "not required"
+
+PinnedTools = Mapping[tuple[str, str], PinnedTool]
+"""Pinned tools, keyed by (`KIND NAME` of the server, tool name)."""
+
+
+def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str, str | None], str]:
+    """Return whether each MCP tool that an agent can really call needs approval.
+
+    The keys are (`KIND NAME` of the server, tool). The tool is None for all tools of the server.
+    """
+    # kagent's stock Claude runtime exposes the whole server, whichever tools a binding lists.
+    ignores_lists = bundle.stock and bundle.harness.variant is Variant.CLAUDE
+    approvals: defaultdict[tuple[str, str | None], list[bool]] = defaultdict(list)
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            label = f"{tool.server.server.ref.kind} {tool.server.server.name}"
+            for name in tool.tools if tool.tools and not ignores_lists else (None,):
+                approvals[label, name].append(tool.require_approval)
+    result = {}
+    for (label, name), own in approvals.items():
+        flags = (*own, *approvals.get((label, None), ()))
+        value = APPROVAL_REQUIRED if any(flags) else APPROVAL_NOT_REQUIRED
+        if any(flags) and not all(flags) and not bundle.on_kagent_runtime:
+            value = APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
+        result[label, name] = value
+    return expand_pinned(result, pinned_tools(agent), is_enforced=not bundle.stock)
+
+
+def pinned_tools(agent: AgentConfiguration) -> PinnedTools:
+    """Return the pinned tool definitions of the MCP servers that an agent uses."""
+    return {
+        (f"{tool.server.server.ref.kind} {tool.server.server.name}", name): pinned
+        for tool in agent.tools
+        if isinstance(tool, McpTool) and tool.server.pin
+        for name, pinned in tool.server.pin.tools.items()
+    }
+
+
+def expand_pinned(
+    approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools, *, is_enforced: bool
+) -> dict[tuple[str, str | None], str]:
+    """Add an approval entry for each pinned tool. If `is_enforced`, drop its server's "all tools" entry."""
+    replaced = {(label, None) for label, _ in pinned} if is_enforced else set()
+    result = {key: value for key, value in approvals.items() if key not in replaced}
+    for label, name in pinned:
+        result[label, name] = approvals.get((label, name)) or approvals[label, None]
+    return result
