@@ -77,7 +77,6 @@ jobs:
       packages: write
       id-token: write
       attestations: write
-      artifact-metadata: write
     strategy:
       fail-fast: false
       matrix:
@@ -134,3 +133,4 @@ jobs:
         subject-name: ${{ steps.image.outputs.name }}
         subject-digest: ${{ steps.image.outputs.digest }}
         push-to-registry: true
+        create-storage-record: false
