@@ -8,7 +8,6 @@ from typing import Any
 import yaml
 
 from tests.docs.markdown import read_page
-from tests.support import REPOSITORY
 
 METADATA: Any = yaml.safe_load(read_page("action.yml"))
 STEPS: list[dict[str, Any]] = METADATA["runs"]["steps"]
@@ -16,7 +15,7 @@ STEPS: list[dict[str, Any]] = METADATA["runs"]["steps"]
 
 def test_each_step_runs_one_bundled_script() -> None:
     for step in STEPS:
-        assert re.fullmatch(r'"\$GITHUB_ACTION_PATH/action/(\w+)"', step["run"])
+        assert re.fullmatch(r'(python3 -I )?"\$GITHUB_ACTION_PATH/action/[\w.]+"', step["run"])
         assert step["shell"] == "bash"
         assert "uses" not in step
 
@@ -25,13 +24,12 @@ def test_action_fails_on_risk_by_default() -> None:
     assert METADATA["inputs"]["fail-on"]["default"] == "risk"
 
 
-def test_inputs_match_variables_that_scripts_read() -> None:
-    text = read_page("action.yml")
-    assert all(f"inputs.{name} " in text for name in METADATA["inputs"])
-    scripts = "".join(path.read_text() for path in sorted((REPOSITORY / "action").iterdir()))
-    provided = {name for step in STEPS for name in step.get("env", {})}
-    read = set(re.findall(r"\$\{?((?:INPUT|COMMENT|BASE|HEAD|PULL)_\w+)", scripts)) | {"COMMENT_AUTHOR"}
-    assert read == provided - {"GH_TOKEN"}
+def test_each_input_reaches_the_scripts_under_its_own_name() -> None:
+    provided = {item for step in STEPS for item in step.get("env", {}).items()}
+    names = set(METADATA["inputs"]) - {"diff"}
+    assert provided == {
+        (f"INPUT_{name.upper().replace('-', '_')}", f"${{{{ inputs.{name} }}}}") for name in names
+    }
 
 
 def test_action_pins_the_tested_dependency_versions() -> None:

@@ -1,4 +1,4 @@
-"""Run the action's scripts with real bash and Git and a fake `gh`."""
+"""Run the action's shell scripts, which install kagent-render and check the locks."""
 
 from __future__ import annotations
 
@@ -6,69 +6,36 @@ import json
 import os
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from tests.action.conftest import commit, widen
-from tests.action.job import ACTION, Job
-from tests.cli.team import add_warning, edit
-from tests.migrate.samples import agent, tool
+from tests.action.github import Job
+from tests.cli.team import add_warning, edit, write_team
+from tests.cli.test_gate_options import commit
 from tests.running import run
 from tests.sources.git_repositories import git
 
-pytestmark = pytest.mark.server  # needs jq, and a package index for `install`
-
-COMMENTS = "repos/owner/repository/issues"
-BOT = "github-actions[bot]"
+pytestmark = pytest.mark.server  # `install` needs a package index
 
 
-def comment(number: int, body: str, author: str = BOT) -> dict[str, Any]:
-    return {"id": number, "user": {"login": author}, "body": body}
-
-
-def marker(job: Job) -> str:
-    """Run the review and return the marker line of its comment."""
-    job.run("review")
-    return job.body.splitlines()[0]
-
-
-def method(call: list[str]) -> str:
-    return call[call.index("--method") + 1] if "--method" in call else "GET"
-
-
-@pytest.mark.parametrize(("target", "status"), [("main", 0), ("start", 2)])
-def test_retargeted_pull_request_needs_a_merge_with_its_new_target(
-    job: Job, target: str, status: int
-) -> None:
-    base = git(job.checkout, "rev-parse", target)
-    assert (
-        job.run("review", PULL_RETARGETED="true", BASE_COMMIT=base, INPUT_COMMENT="false").returncode
-        == status
-    )
+@pytest.fixture
+def job(tmp_path: Path, forked_render: Path) -> Job:
+    checkout = write_team(tmp_path / "checkout")
+    assert run("render", cwd=checkout).status == 0
+    git(checkout, "init", "--quiet")
+    commit(checkout)
+    return Job(tmp_path, checkout, forked_render)
 
 
 def test_review_replaces_check_with_output_branch(job: Job) -> None:
+    git(job.checkout, "branch", "deploy")
     git(job.checkout, "rm", "--quiet", "-r", "rendered")
-    commit(job.checkout, "sources")
-    commit(job.checkout, "notes")
-    job.inputs.update(INPUT_BASE="HEAD~1", INPUT_OUTPUT_BRANCH="topic", INPUT_COMMENT="false")
-    assert job.run("review", INPUT_FAIL_ON="widening").returncode == 0
-    assert all("--output-branch" in call for call in job.diffs)
+    event = {"before": commit(job.checkout)}
+    job.variables.update(INPUT_OUTPUT_BRANCH="deploy", INPUT_FAIL_ON="never")
+    assert job.review("push", event) == 0
     edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
-    commit(job.checkout, "broken")
-    assert job.run("review", INPUT_FAIL_ON="never").returncode == 1
-
-
-def test_repository_without_configuration_is_reviewed(job: Job) -> None:
-    git(job.checkout, "rm", "--quiet", "-r", ".")
-    for tools in (["read"], ["read", "erase"]):
-        (job.checkout / "agent.yaml").write_text(agent(tools=[tool(toolNames=tools)]))
-        commit(job.checkout, "agent")
-    assert job.run("check").returncode == 0
-    job.inputs.update(INPUT_BASE="HEAD~1", INPUT_COMMENT="false")
-    assert job.run("review", INPUT_FAIL_ON="widening").returncode == 1
-    assert "erase" in job.summary
+    commit(job.checkout)
+    assert job.review("push", event) == 1
 
 
 def test_clean_check_writes_summary_and_sarif(job: Job) -> None:
@@ -91,7 +58,7 @@ def test_stale_lock_is_annotated_and_fails(job: Job) -> None:
 def test_strict_input_fails_on_warnings(job: Job) -> None:
     add_warning(job.checkout)
     run("render", cwd=job.checkout)
-    commit(job.checkout, "warning")
+    commit(job.checkout)
     assert job.run("check").returncode == 0
     assert job.run("check", INPUT_STRICT="true").returncode == 1
 
@@ -108,159 +75,6 @@ def test_path_input_cannot_inject_commands_or_flags(job: Job, path: str) -> None
 def test_usage_error_sets_no_sarif_output(job: Job) -> None:
     assert job.run("check", INPUT_PATH="nowhere").returncode == 2
     assert job.outputs == {}
-
-
-def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
-    assert job.run("review").returncode == 0
-    arguments, annotating = job.diffs
-    assert "--output github" in " ".join(annotating)
-    assert " ".join(arguments) == (
-        "diff --offline --path . --anonymous-charts"
-        " --output markdown --max-size 65000 --exit-code --fail-on risk -- HEAD^1 HEAD"
-    )
-    assert "2 agents change, with the same access" in job.summary
-    assert job.outputs["changed"] == "true"
-
-
-def test_branch_checkout_is_compared_with_merge_base(job: Job) -> None:
-    base = git(job.checkout, "rev-parse", "main")
-    git(job.checkout, "checkout", "--quiet", "topic")
-    assert job.run("review", BASE_COMMIT=base).returncode == 0
-    assert job.diffs[0][-2:] == [git(job.checkout, "rev-parse", "start"), "HEAD"]
-
-
-def test_authors_merge_commit_is_not_treated_as_test_merge(job: Job) -> None:
-    git(job.checkout, "checkout", "--quiet", "topic")
-    git(job.checkout, "merge", "--quiet", "--no-edit", "main")
-    job.inputs["HEAD_COMMIT"] = git(job.checkout, "rev-parse", "HEAD")
-    assert job.run("review", BASE_COMMIT=git(job.checkout, "rev-parse", "main")).returncode == 0
-    assert job.diffs[0][-2:] == [git(job.checkout, "rev-parse", "main"), "HEAD"]
-    assert job.outputs["changed"] == "true"
-
-
-def test_event_base_is_used_without_merge_base(job: Job) -> None:
-    git(job.checkout, "checkout", "--quiet", "topic")
-    unrelated = git(job.checkout, "commit-tree", "-m", "unrelated", "HEAD^{tree}")
-    assert job.run("review", BASE_COMMIT=unrelated).returncode == 0
-    assert job.diffs[0][-2:] == [unrelated, "HEAD"]
-
-
-def test_base_input_takes_precedence(job: Job) -> None:
-    assert job.run("review", INPUT_BASE="start").returncode == 0
-    assert job.diffs[0][-2:] == ["start", "HEAD"]
-
-
-def test_missing_base_suggests_fetch_depth(job: Job, tmp_path: Path) -> None:
-    git(tmp_path, "clone", "--quiet", "--depth=1", f"file://{job.checkout}", "shallow")
-    shallow = Job(job.directory, tmp_path / "shallow", job.inputs)
-    result = shallow.run("review", BASE_COMMIT="f" * 40)
-    assert result.returncode == 2
-    assert result.stdout.startswith("::error::")
-    assert "fetch-depth: 2" in result.stdout
-    assert shallow.calls == []
-
-
-def test_diff_error_fails_step(job: Job) -> None:
-    job.fails(2)
-    assert job.run("review").returncode == 2
-    assert job.calls == []
-
-
-def test_first_run_posts_comment(job: Job) -> None:
-    assert job.run("review").returncode == 0
-    assert [method(call) for call in job.calls] == ["GET", "POST"]
-    assert f"{COMMENTS}/7/comments" in job.calls[1]
-    assert job.body.startswith("<!-- kagent-render ")
-    assert "+You are `$(id)`." in job.body
-    assert job.body.endswith(job.summary)
-
-
-def test_later_run_updates_comment(job: Job) -> None:
-    body = f"{marker(job)}\nold"
-    job.comment([comment(n, "another") for n in range(100)], [comment(200, body), comment(201, body)])
-    assert job.run("review").returncode == 0
-    assert method(job.calls[-1]) == "PATCH"
-    assert f"{COMMENTS}/comments/200" in job.calls[-1]
-
-
-def test_comment_by_another_author_is_not_edited(job: Job) -> None:
-    mark = marker(job)
-    authors = ["octocat", "github-actions", "another[bot]"]
-    forged = [comment(number, f"{mark}\nold", author) for number, author in enumerate(authors)]
-    job.comment([*forged, comment(9, f"> {mark}")])
-    assert job.run("review").returncode == 0
-    assert method(job.calls[-1]) == "POST"
-
-
-def test_each_path_has_a_separate_comment(job: Job) -> None:
-    first = marker(job)
-    job.inputs["INPUT_PATH"] = "teams/search"
-    assert marker(job) != first
-
-
-def test_empty_review_updates_existing_comment_but_posts_none(job: Job) -> None:
-    mark = marker(job)
-    job.inputs["INPUT_BASE"] = "HEAD"
-    before = len(job.calls)
-    assert job.run("review").returncode == 0
-    assert [method(call) for call in job.calls[before:]] == ["GET"]
-    assert job.outputs["changed"] == "false"
-    job.comment([comment(3, mark)])
-    assert job.run("review").returncode == 0
-    assert method(job.calls[-1]) == "PATCH"
-    assert "No agent changed" in job.body
-
-
-@pytest.mark.parametrize("rejected", [f"{COMMENTS}/7/comments?per_page=100", "POST"])
-def test_read_only_token_does_not_fail_step(job: Job, rejected: str) -> None:
-    result = job.run("review", GH_REJECTS=rejected)
-    assert result.returncode == 0
-    assert result.stdout.startswith("::notice::cannot ")
-    assert "2 agents change, with the same access" in job.summary
-    assert "403" not in result.stdout + result.stderr
-
-
-def test_comment_can_be_disabled(job: Job) -> None:
-    assert job.run("review", INPUT_COMMENT="false").returncode == 0
-    assert job.calls == []
-
-
-@pytest.mark.parametrize("status", [0, 1])
-def test_fail_on_applies_after_comment_is_posted(job: Job, status: int) -> None:
-    if status:
-        widen(job)
-    result = job.run("review", INPUT_FAIL_ON="widening")
-    assert result.returncode == status
-    assert job.diffs[1][-5:] == ["--fail-on", "widening", "--", "HEAD^1", "HEAD"]
-    assert method(job.calls[-1]) == "POST"
-    assert ("::error::" in result.stdout) == bool(status)
-
-
-@pytest.mark.parametrize(
-    ("event", "status"),
-    [
-        ({"PULL_LABEL_ADDED": "approved"}, 0),
-        ({"PULL_LABEL_ADDED": "approved", "PULL_LABELED_BY": "author"}, 1),
-        (
-            {"PULL_LABEL_ADDED": "approved", "PULL_LABELED_BY": "author", "INPUT_AUTHOR_MAY_APPROVE": "true"},
-            0,
-        ),
-        ({"PULL_LABEL_ADDED": "bug"}, 1),
-        ({"PULL_LABEL_ADDED": ""}, 1),
-        ({"INPUT_APPROVAL_LABEL": ""}, 1),
-    ],
-    ids=["reviewer", "author", "author-allowed", "other-label", "push", "approval-disabled"],
-)
-def test_only_a_reviewer_adding_the_label_approves(job: Job, event: dict[str, str], status: int) -> None:
-    job.fails(1)
-    assert job.run("review", INPUT_FAIL_ON="widening", INPUT_COMMENT="false", **event).returncode == status
-
-
-@pytest.mark.parametrize("script", ["install", "check", "review", "comment"])
-def test_script_is_executable_and_valid_bash(script: str) -> None:
-    path = ACTION / script
-    assert path.stat().st_mode & 0o111
-    assert subprocess.run(["bash", "-n", str(path)], capture_output=True).returncode == 0
 
 
 HOSTILE_MODULES = (

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
+from tests.cli.test_gate_options import add_tool, commit, copy_example
 from tests.cli.test_in_tree_skills import SKILL, create_project
 from tests.running import tree
 from tests.sources.git_repositories import ENVIRONMENT, git
@@ -295,7 +296,50 @@ def test_skill_edit_in_a_shallow_clone_takes_one_commit(hooks: Hooks, tmp_path: 
     clone = tmp_path / "clone"
     hooks.install(clone, "kagent-render\n  - id: kagent-render-check\n  - id: kagent-render-risk")
     edit(clone / SKILL, "First", "Second")
-    assert not hooks.commit(clone, "--all")[0]  # The hook renders, and asks to stage the output.
+    passed, output = hooks.commit(clone, "--all")  # The hook renders, and asks to stage the output.
+    assert not passed
+    assert "hook id: kagent-render-risk" not in output
     git(clone, "add", "-A")
     passed, output = hooks.commit(clone)
     assert (passed, output.count("Passed"), is_current(hooks, clone)) == (True, 3, True), output
+
+
+@pytest.fixture
+def risk_repo(hooks: Hooks, tmp_path: Path) -> Path:
+    """Create a repository whose branch `risky` adds a tool, and whose `main` has moved on."""
+    directory = copy_example(tmp_path / "agents")
+    git(directory, "switch", "--quiet", "--create", "risky")
+    add_tool(directory)
+    commit(directory)
+    git(directory, "switch", "--quiet", "main")
+    hooks.install(directory, 'kagent-render-risk\n    args: ["--fail-on=ability,exposure"]')
+    return directory
+
+
+@pytest.mark.parametrize(("base", "head", "status"), [("main", "risky", 1), ("risky", "main", 0)])
+def test_risk_hook_reviews_a_range(hooks: Hooks, risk_repo: Path, base: str, head: str, status: int) -> None:
+    result = hooks.call(risk_repo, find_program("pre-commit"), "run", "--from-ref", base, "--to-ref", head)
+    assert (result.returncode, "ops/medic" in result.stdout) == (status, bool(status))
+
+
+def test_risk_hook_blames_a_merge_only_for_its_own_gain(hooks: Hooks, risk_repo: Path) -> None:
+    git(risk_repo, "merge", "--quiet", "--no-commit", "risky")
+    add_tool(risk_repo, "k8s_apply_manifest")
+    passed, output = hooks.commit(risk_repo, "--all")
+    assert not passed
+    assert "k8s_apply_manifest" in output
+    git(risk_repo, "checkout", ".")
+    assert hooks.commit(risk_repo)[0]
+
+
+def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path) -> None:
+    git(tmp_path, "init", "--quiet", "--bare", "origin")
+    git(risk_repo, "remote", "add", "origin", str(tmp_path / "origin"))
+    hooks.call(risk_repo, find_program("pre-commit"), "install", "--hook-type=pre-push")
+    push = ("git", "push", "origin", "main")
+    assert "ops/analyst" in hooks.call(risk_repo, *push).stdout  # A first push is reviewed whole.
+    hooks.call(risk_repo, *push, "--no-verify")
+    assert "Passed" in hooks.call(risk_repo, "git", "merge", "--no-edit", "risky").stdout
+    assert "ops/medic" in hooks.call(risk_repo, *push).stdout
+    git(risk_repo, "push", "--quiet", "--no-verify", "origin", "risky")
+    assert "Passed" in hooks.call(risk_repo, *push).stdout

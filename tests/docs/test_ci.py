@@ -56,7 +56,7 @@ def test_lists_shipped_hooks() -> None:
     (configured,) = yaml.safe_load(_text(".pre-commit-config.yaml"))["repos"][0]["hooks"]
     shipped = [hook["id"] for hook in _HOOKS]
     assert configured["id"] in shipped
-    assert re.findall(r"^\| `(kagent-render[\w-]*)` \|", _PAGE, re.MULTILINE) == shipped
+    assert sorted(re.findall(r"^\| `(kagent-render[\w-]*)` \|", _PAGE, re.MULTILINE)) == shipped
 
 
 def test_hooks_run_once_on_every_commit() -> None:
@@ -140,11 +140,12 @@ def test_github_format_example_prints_annotations(root: Path) -> None:
 def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
 
-    def status(approved: str) -> int:
+    def status(approved: str, rules: str = job["variables"]["FAIL_ON"]) -> int:
         variables = {
             "CI_MERGE_REQUEST_DIFF_BASE_SHA": "HEAD~1",
             "CI_COMMIT_SHA": "new",
             "APPROVED_COMMIT": approved,
+            "FAIL_ON": rules,
         }
         variables["PATH"] = f"{forked_render.parent}:{os.environ['PATH']}"
         command = ["sh", "-ec", "\n".join(job["script"])]
@@ -157,6 +158,7 @@ def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render:
     for command in ("kagent-render render", "git add .", "git commit --quiet --message wider"):
         assert run_command(command, root)[0] == 0
     assert (status("old"), status("new")) == (1, 0)
+    assert (status("", "ability,credential"), status("", "ability"), status("new", "typo")) == (1, 0, 1)
 
 
 def test_lists_formats_with_limits() -> None:

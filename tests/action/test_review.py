@@ -1,0 +1,206 @@
+"""Run the action's review step with the real `gh`, on the rarer events that `test_week.py` leaves out."""
+
+from __future__ import annotations
+
+import base64
+import re
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from threading import Thread
+
+import pytest
+
+from action.review import Record
+from tests.action.github import TOKEN, GitHub
+from tests.cli.team import edit
+from tests.cli.test_gate_options import commit
+from tests.sources.git_repositories import git
+
+pytestmark = pytest.mark.server
+
+
+def approve(github: GitHub, tool: str = "k8s_get_resources") -> None:
+    github.gain(tool)
+    assert (github.send("opened"), github.send("labeled", "bob")) == (1, 0)
+
+
+def test_rerun_follows_the_label_as_it_is_now(github: GitHub) -> None:
+    github.gain()
+    opened = github.make_event("opened")
+    assert github.deliver(opened) == 1
+    labeled = github.make_event("labeled", "bob")  # Its run is cancelled.
+    assert github.deliver(opened, GITHUB_RUN_ATTEMPT="2") == 0
+    github.make_event("unlabeled", "bob")
+    assert github.deliver(labeled, GITHUB_RUN_ATTEMPT="2") == 1
+
+    github.gain("k8s_apply_manifest")
+    early = github.make_event("labeled", "bob")
+    assert (github.deliver(early), github.deliver(early, GITHUB_RUN_ATTEMPT="2")) == (1, 1)
+    github.deliver(opened, GITHUB_RUN_ATTEMPT="3")
+    assert "k8s_apply_manifest" in github.comment
+
+
+def test_label_does_not_approve_what_was_shown_after_it(github: GitHub) -> None:
+    github.gain()
+    github.send("opened")
+    labeled = github.make_event("labeled", "bob")
+    github.events[0]["created_at"] = "2020-01-01T00:00:00Z"
+    assert github.deliver(labeled) == 1
+
+
+def test_only_the_start_of_our_own_comment_is_a_record(github: GitHub) -> None:
+    github.comments += [{"id": 0, "user": {"login": "ann"}, "body": "Ping"}] * 100
+    approve(github)
+    genuine = github.comment
+    github.comments[-1]["user"] = {"login": "github-actions"}
+    assert github.send("edited") == 1
+    marker, record, _ = genuine.split("\n", 2)
+    github.comments[-1]["body"] = f"{marker}\n{record[:-20]}\n{genuine}"
+    assert github.send("edited") == 1
+    assert github.relabel("cat") == 0
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["", "[]", '{"pull":2,"approved":["a"]}', '{"pull":1,"shown":["a"]}', '{"pull":1,"shown":{"a":1}}'],
+)
+def test_damaged_record_is_empty(text: str) -> None:
+    assert Record.parse(f"<!-- {text} -->", 1) == Record(1)
+
+
+def test_payload_decides_if_label_events_are_unavailable(github: GitHub) -> None:
+    github.refused = "events"
+    approve(github)
+    assert (github.send("edited"), github.send("unlabeled", "bob")) == (0, 1)
+
+
+def test_widening_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
+    github.job.variables.update(INPUT_FAIL_ON="widening", INPUT_AUTHOR_MAY_APPROVE="true")
+    approve(github)
+    commit(github.path)
+    assert (github.send("synchronize"), github.relabel("ann")) == (1, 0)
+    before = github.merge("--ff")
+    assert github.push(before) == 0
+    edit(github.path / "agents.yaml", "prometheus_query_tool", "prometheus_query_tool, k8s_get_pod_logs")
+    commit(github.path)
+    assert github.push(before) == 1
+
+
+def test_approved_finding_does_not_excuse_a_later_compile_error(github: GitHub) -> None:
+    approve(github)
+    edit(github.path / "agents.yaml", "Explain the cluster's metrics.", "[1]")
+    commit(github.path)
+    assert github.send("synchronize") == 1
+
+
+def test_push_of_two_pull_requests_needs_both_approvals(github: GitHub) -> None:
+    approve(github)
+    before = github.merge("--no-ff")
+    github.open()
+    approve(github, "k8s_apply_manifest")
+    github.merge()
+    assert github.push(before) == 0
+    github.make_event("unlabeled", "bob")
+    assert github.push(before) == 1
+    github.refused = "GET"
+    assert github.push(before) == 1
+    assert "Approvals could not be read" in github.job.summary
+
+
+def test_fork_is_approved_for_one_run_and_its_merge(github: GitHub) -> None:
+    github.refused = "POST"
+    approve(github)
+    ((title, message),) = re.findall(r"::notice title=(.*?)::(.*)", github.job.log)
+    check = {
+        "id": 5,
+        "conclusion": "success",
+        "app": {"slug": "github-actions"},
+        "output": {"annotations_count": 3},
+    }
+    github.resources[f"commits/{github.pull['head']['sha']}/check-runs"] = {"check_runs": [check]}
+    github.resources["check-runs/5/annotations"] = [{"title": title, "message": message}]
+    assert github.enqueue() == 0
+    commit(github.path)
+    assert (github.send("synchronize"), github.relabel("ann")) == (1, 1)
+
+
+def test_comment_is_optional_and_separate_for_each_path(github: GitHub) -> None:
+    commit(github.path)
+    assert (github.send("opened"), github.job.outputs) == (0, {"changed": "false"})
+    github.gain()
+    event = github.make_event("synchronize")
+    assert (github.deliver(event, INPUT_COMMENT="false"), github.comments) == (1, [])
+    for path in (".", "./"):
+        github.deliver(event, INPUT_PATH=path)
+    assert len(github.comments) == 2
+
+
+@pytest.mark.parametrize(
+    ("rules", "status"), [("egress, ability", 1), ("egress", 0), ("never", 0), ("typo", 2)]
+)
+def test_fail_on(github: GitHub, rules: str, status: int) -> None:
+    github.gain()
+    assert github.deliver(github.make_event("opened"), INPUT_FAIL_ON=rules) == status
+    assert ("hidden-text" if status == 2 else "ops/medic") in github.job.log
+    assert ("::error" in github.job.log) == bool(status)
+
+
+def test_authors_merge_commit_cannot_choose_the_base(github: GitHub) -> None:
+    risky = github.gain()
+    merge = git(github.path, "commit-tree", "-m", "merge", "-p", risky, "-p", "main", "HEAD^{tree}")
+    git(github.path, "reset", "--quiet", merge)
+    assert github.job.review("pull_request", github.make_event("opened")) == 1
+
+
+def test_retargeted_pull_request_needs_a_merge_with_its_new_target(github: GitHub) -> None:
+    commit(github.path)
+    event = github.make_event("edited") | {"changes": {"base": {"ref": {"from": "other"}}}}
+    assert github.deliver(event) == 0
+    git(github.path, "switch", "--quiet", "main")
+    github.gain()
+    git(github.path, "merge", "--quiet", "--no-edit", "topic")
+    assert github.job.review("pull_request", event) == 2
+
+
+def test_first_push_is_reviewed_whole(github: GitHub) -> None:
+    assert github.push("0" * 40) == 1
+    assert "ops/analyst" in github.job.summary
+
+
+def test_event_without_a_base_says_so(github: GitHub) -> None:
+    assert github.job.review("schedule", {}) == 2
+    assert "Nothing was reviewed" in github.job.summary
+    github.gain()
+    assert github.job.review("schedule", {}, INPUT_BASE="main") == 1
+
+
+def test_shallow_checkout_fetches_the_base_of_a_force_push(github: GitHub, tmp_path: Path) -> None:
+    before = commit(github.path)
+    git(github.path, "reset", "--quiet", "main")
+    github.gain()
+    git(tmp_path, "clone", "--quiet", "--depth=1", github.path.as_uri(), "shallow")
+    github.job.checkout = tmp_path / "shallow"
+    assert github.push(before) == 1
+    assert "ops/medic" in github.job.summary
+
+
+def test_fetch_sends_the_token_only_to_the_jobs_server(github: GitHub) -> None:
+    logins = []
+
+    class Remote(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            logins.append(
+                base64.b64decode(self.headers.get("Authorization", "").removeprefix("Basic ")).decode()
+            )
+            self.send_error(404)
+
+    with HTTPServer(("127.0.0.1", 0), Remote) as server:
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        git(github.path, "remote", "add", "origin", f"{url}/shop/agents")
+        assert github.push("f" * 40) == 2
+        github.job.variables["GITHUB_SERVER_URL"] = url
+        assert github.push("f" * 40) == 2
+        server.shutdown()
+    assert logins == ["", f"x-access-token:{TOKEN}"]
+    assert "fetch-depth: 0" in github.job.log
