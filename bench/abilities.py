@@ -1,9 +1,9 @@
-"""Measure `show` with many role bindings and on a dump of a cluster, and `harden` on a chart."""
+"""Measure how `show`, `diff` and `harden` scale with roles, routes, overlays, charts and cluster dumps."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.measure import PROGRAM, PYTHON, Result, Size, alternate, ratio_result, run
@@ -17,12 +17,14 @@ from tests.access.objects import (
     model,
     remote,
     rule,
+    server,
     to_yaml,
     uses,
     workload,
 )
 from tests.harden.charts import chart, flux
 from tests.inputs.repository import Repository as Files
+from tests.inputs.repository import application
 
 _SERVERS = 50
 _TOOLS = "k8s_get_resources k8s_get_events k8s_apply_manifest k8s_delete_resource"
@@ -35,11 +37,11 @@ def _write(directory: Path, agents: int, *, has_bindings: bool) -> Repository:
         account = manifest("ServiceAccount", f"ops/{name}")
         files[name] = [remote(name, f"http://{name}.ops/mcp"), account, *workload(f"ops/{name}", name)]
     for index in range(agents):
-        server = f"tools-{index % _SERVERS}"
-        files[f"agent-{index}"] = [agent(uses(_TOOLS, server=server), name=f"agent-{index}")]
+        name = f"tools-{index % _SERVERS}"
+        files[f"agent-{index}"] = [agent(uses(_TOOLS, server=name), name=f"agent-{index}")]
         if has_bindings:
-            files[server].append(
-                binding(f"team-{index}/tools", ("view", "edit", "admin")[index % 3], f"ops/{server}")
+            files[name].append(
+                binding(f"team-{index}/tools", ("view", "edit", "admin")[index % 3], f"ops/{name}")
             )
     repository = Repository(directory / "repository", directory / "cache", agents)
     repository.root.mkdir(parents=True)
@@ -107,3 +109,47 @@ def harden(directory: Path, size: Size) -> Iterator[Result]:
         size.rounds,
     )
     yield ratio_result("harden a chart with ten agents", ratio, 4, "show")
+
+
+def _measure_cold(directory: Path, files: Json, *command: str) -> Callable[[], float]:
+    """Commit files, and return a function that measures the CPU seconds of a command without a cache."""
+    Files(directory).write(files)
+    Repository(directory, directory / "cache", 1).commit()
+    return lambda: run(PROGRAM, *command, "--no-cache", str(directory)).cpu_seconds
+
+
+def vendored(directory: Path, size: Size) -> Iterator[Result]:
+    objects = to_yaml([agent(uses(_TOOLS)), model(), *server(), binding("reader", "view")])
+    own: Json = {"application.yaml": application("live"), "live/all.yaml": objects}
+    overlays: Json = {}
+    for index in range(count := max(size.templates // 10, 1)):
+        roles = grant(f"operator-{index}", rule("get list", "pods"), account=f"ops/operator-{index}")
+        overlays[f"vendor/{index}/roles.yaml"] = to_yaml(roles)
+        overlays[f"vendor/{index}/kustomization.yaml"] = {"namespace": "ops", "resources": ["roles.yaml"]}
+    sides = [
+        _measure_cold(directory / name, own | more, "diff") for name, more in (("a", overlays), ("b", {}))
+    ]
+    for name in "ab":
+        Files(directory / name).write({"live/all.yaml": objects.replace("Help.", "Assist.")})
+    ratio = alternate(sides[0], sides[1], size.rounds)
+    yield ratio_result(f"CPU of a cold diff with {count} vendored overlays", ratio, 1.5, "without them")
+
+
+def routes(directory: Path, size: Size) -> Iterator[Result]:
+    def prepare(count: int) -> Callable[[], float]:
+        names = [f"tools-{index}" for index in range(count)]
+        objects = [model()]
+        for index in range(0, count, 10):
+            objects.append(
+                agent(*(uses("find", server=name) for name in names[index : index + 10]), name=f"a{index}")
+            )
+        for name in names:
+            spec = {"hostnames": [f"{name}.example.com"], "rules": [{"backendRefs": [{"name": name}]}]}
+            objects.append(manifest("HTTPRoute", f"ops/{name}", "gateway.networking.k8s.io/v1", spec=spec))
+            objects.append(remote(name, f"https://{name}.example.com/mcp"))
+        return _measure_cold(directory / str(count), {"all.yaml": to_yaml(objects)}, "show")
+
+    ratio = alternate(prepare(size.templates), prepare(max(size.templates // 10, 1)), size.rounds)
+    yield ratio_result(
+        f"CPU of show with {size.templates:,} routes and server URLs", ratio, 10, "a tenth of them"
+    )

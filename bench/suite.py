@@ -16,7 +16,7 @@ from bench import (
     service_suite,
     yaml_positions,
 )
-from bench.abilities import dump, harden, show
+from bench.abilities import dump, harden, routes, show, vendored
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
@@ -288,6 +288,8 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "nested": nested_review,
     "render": render,
     "show": show,
+    "vendored": vendored,
+    "routes": routes,
     "dump": dump,
     "harden": harden,
     "overlay": overlay,

@@ -18,6 +18,7 @@ from kagent_render.access.report import (
     list_claim_errors,
 )
 from kagent_render.access.steps import Step
+from kagent_render.common.console import ExitCode
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, PairRef, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
@@ -32,7 +33,7 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView, open_view
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
-from kagent_render.pipeline.results import ProjectReport
+from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
 from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.model import Unreviewed
@@ -96,13 +97,16 @@ class Selection:
                 summary = summaries[key]
                 ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
                 access: dict[str, Any] = {
+                    "deployed": profile.environment.is_deployed(profile.document),
                     "deadEnds": sorted(ends),
+                    "disabledTools": profile.list_disabled_tools(),
                     "abilities": summary if is_brief else describe_abilities(profile, has_paths=True),
                 }
                 if has_steps:
                     access["paths"] = describe_paths(profile)
                 entry = entries.setdefault(
-                    repr(summary), {**identity, "environment": "", **access, **settings.get(owner, {})}
+                    repr([summary, access["deployed"]]),
+                    {**identity, "environment": "", **access, **settings.get(owner, {})},
                 )
                 entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
             agents += entries.values()
@@ -177,9 +181,15 @@ class AccessReport:
         """The sources that could not be built, so that agents or their abilities may be missing."""
         files = {}
         for view in {project.view for project in self.projects}:
-            for gap in reversed(view.gaps):  # Keep the first gap of each file.
+            for gap in view.relevant_gaps:
                 files[gap.path] = Unreviewed(gap.path, gap.reason, gap.message, gap.remedy)
         return [files[path].to_json() for path in sorted(files)]
+
+    def exit_code(self, *, strict: bool) -> ExitCode:
+        """Return a failure after an error, or if gaps leave nothing to show. With `strict`, any gap fails."""
+        is_empty = not any(profile.environment.is_deployed(profile.document) for profile in self._profiles)
+        fails = self.unreviewed and (strict or is_empty)
+        return max(exit_code_for(self.diagnostics), ExitCode.FINDINGS if fails else ExitCode.CLEAN)
 
     @cached_property
     def reports(self) -> list[ProjectReport]:
@@ -258,7 +268,11 @@ def _open(options: RunOptions, progress: Progress) -> list[Selection]:
     roots = view.infer_roots()
     if not compiled and not roots:
         # An empty project lets the caller say what could not be read. Otherwise report the missing project.
-        roots = [view.open_empty_root()] if view.gaps or options.cluster else [_report_no_agents(options)]
+        roots = (
+            [view.open_empty_root()]
+            if view.relevant_gaps or options.cluster
+            else [_report_no_agents(options)]
+        )
     compiled += [(root, _compile(root, options, progress)) for root in roots]
     access = evaluate(view, compiled)
     return [

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from kagent_render.access.checks import ADDRESS_ANNOTATION, Request, is_dry_run, list_checks
 from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
 from kagent_render.access.steps import Guard, Step, freeze, step_at
@@ -20,7 +21,7 @@ from kagent_render.manifests.objects import get_field, get_list, walk_fields, wa
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.parsing import parse_values
 from kagent_render.sources.references import is_agent, is_installation
-from kagent_render.sources.routes import MESH_ROOT, describe_pods, pod_template
+from kagent_render.sources.routes import LOGIN_PROXY, MESH_ROOT, describe_pods, list_programs, pod_template
 
 _GUARD_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
@@ -28,15 +29,7 @@ _GUARD_NAME: Final = re.compile(
     r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
-_CHECKS_CALLERS: Final = re.compile(
-    r"(?i)auth(?!entik_|.*(header|signin|realm))|oidc|jwt|allow|whitelist|rbac|rules|internal|sso|login"
-    r"|security-group|backend-config|email|github"
-)
-"""Matches those that a review names as the protection of a way in. This decides no verdict."""
-_ALLOWED_ADDRESSES: Final = re.compile(
-    r"loadBalancerSourceRanges"
-    r"|annotation .*/((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
-)
+_ALLOWED_ADDRESSES: Final = re.compile(f"loadBalancerSourceRanges|annotation .*/{ADDRESS_ANNOTATION}")
 """Matches the settings that list the addresses of allowed callers. An empty list admits everyone."""
 _BYPASS: Final = re.compile(
     r"(?is)[^=]*(skip.auth|trusted.ip|satisfy|enable-global-auth|funnel).*|.*=internet-facing"
@@ -133,12 +126,23 @@ class Entrance(NamedTuple):
         way: A host with its gateway, or the type of a Service.
         paths: The URL paths that lead in. `*` matches any text.
         steps: The objects that a request passes, starting from the outside.
+        restrictions: The settings whose edits the gate watches.
+        guards: What is known to check callers. See `checks.py`.
     """
 
     way: str
     paths: frozenset[str]
-    guards: frozenset[Guard]
+    restrictions: frozenset[Guard]
     steps: tuple[Step, ...]
+    guards: tuple[str, ...] = ()
+
+
+def list_bots(environment: Environment, namespace: str, name: str) -> Iterator[Entrance]:
+    """Yield the workloads that call an agent or kagent's API. A chat bot needs no Service to get messages."""
+    for home in dict.fromkeys((namespace, "")):
+        for bot in environment.graph.callers.get((home, name), ()):
+            step = step_at(bot, "spec")
+            yield Entrance(f"calls from {step.text}", frozenset(), frozenset(), (step,))
 
 
 def list_entrances(environment: Environment, namespace: str, name: str) -> Iterator[Entrance]:
@@ -150,7 +154,8 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
         ways = list(_list_ways(chain[-1], backend, environment))
         if not ways:
             continue
-        inside = graph.routes.trace(f"{name}.{namespace}.svc", namespace).objects
+        route = graph.routes.trace(f"{name}.{namespace}.svc", namespace)
+        inside = route.objects
         hops = [*chain, *inside, *graph.routes.list_gateways(chain[-1])]
         # A second Service for the same Pods bypasses the first one, and so its list of addresses.
         if chain[0].ref.kind == "Service" and get_field(chain[0].value, "spec", "selector"):
@@ -162,43 +167,59 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
                 guesses.append(policy)
         guards = read_guards(environment, hops, [] if any(map(describe_pods, inside)) else guesses)
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
+        # Requests end at the Service's own Pods, whatever those go on to call.
+        passed = [*reversed(chain), *(route.unproxied or route).objects]
         for document in chain:
             for setting in _list_settings(document, environment):
                 if _BYPASS.fullmatch(f"{setting.name}={setting.value}"):
-                    yield Entrance(f"{ways[0]} by {setting.name}", frozenset([setting.value]), guards, steps)
-        for paths, filters in _list_rules(chain[-1], backend):
-            for way in ways:
-                yield Entrance(way, paths, guards | filters, steps)
+                    way, request = ways[0]
+                    rest = [
+                        hop
+                        for hop in passed
+                        if hop is not document or hop is passed[0] or not pod_template(hop)
+                    ]
+                    checks = list_checks(environment, rest, request)
+                    yield Entrance(
+                        f"{way} by {setting.name}", frozenset([setting.value]), guards, steps, checks
+                    )
+        for rule, paths, filters in _list_rules(chain[-1], backend):
+            for way, request in ways:
+                checks = list_checks(environment, passed, request._replace(rule=as_mapping(rule)))
+                yield Entrance(way, paths, guards | filters, steps, checks)
 
 
-def _list_ways(document: Document, backend: str, environment: Environment) -> Iterator[str]:
+def _list_ways(document: Document, backend: str, environment: Environment) -> Iterator[tuple[str, Request]]:
     """Yield the addresses at which an object accepts requests from outside the cluster."""
     kind, spec = document.ref.kind, as_mapping(document.value.get("spec"))
     annotations = as_mapping(get_field(document.value, "metadata", "annotations"))
     if kind == "Service":
         if spec.get("type") in ("LoadBalancer", "NodePort"):
-            yield f"a {spec['type']} Service {spec.get('loadBalancerClass') or ''}".strip()
-        yield from (f"the address {address}" for address in get_list(spec, "externalIPs"))
-        yield from (f"the annotation {key}" for key in annotations if key.endswith("/expose"))
+            yield f"a {spec['type']} Service {spec.get('loadBalancerClass') or ''}".strip(), Request()
+        yield from ((f"the address {address}", Request()) for address in get_list(spec, "externalIPs"))
+        yield from ((f"the annotation {key}", Request()) for key in annotations if key.endswith("/expose"))
     elif pod_template(document):
         # A tunnel connects outwards, so it needs no Service.
-        if re.search("cloudflared|tunnel", f"{document.ref.name} {pod_template(document)}"):
-            yield f"the tunnel {document.ref.name}"
+        if any(re.search("cloudflared|tunnel", program) for program in list_programs(document)):
+            yield f"the tunnel {document.ref.name}", Request()
     elif kind == "VirtualService" and get_list(spec, "gateways") in ([], ["mesh"]):
         return  # It only shapes requests inside the mesh.
     elif not kind.endswith(("Backend", "Policy", "Gateway")):
-        gateways = [spec.get("ingressClassName") or annotations.get("kubernetes.io/ingress.class")]
-        gateways += [*get_list(spec, "gateways"), *get_list(spec, "entryPoints")]
+        names = [spec.get("ingressClassName") or annotations.get("kubernetes.io/ingress.class")]
+        names += [*get_list(spec, "gateways"), *get_list(spec, "entryPoints")]
+        parents = [(str(name), "") for name in names if name]
         for parent in get_list(spec, "parentRefs"):
-            gateways.append(
-                f"{get_field(parent, 'namespace') or document.ref.namespace}/{get_field(parent, 'name')}"
+            home = get_field(parent, "namespace") or document.ref.namespace
+            parents.append(
+                (f"{home}/{get_field(parent, 'name')}", str(get_field(parent, "sectionName") or ""))
             )
+        gateways = list(environment.graph.routes.list_gateways(document))
         hosts = _list_hosts(document, backend)
-        for gateway in () if hosts else environment.graph.routes.list_gateways(document):
+        for gateway in () if hosts else gateways:
             hosts += _list_hosts(gateway, backend)
         for host in hosts or ["any host"]:
-            for name in list(filter(None, gateways)) or [kind]:
-                yield f"{host} on {name}"
+            for name, listener in parents or [(kind, "")]:
+                own = [gateway for gateway in gateways if gateway.ref.name == name.rpartition("/")[2]]
+                yield f"{host} on {name}", Request(host, own, listener)
 
 
 def _list_hosts(document: Document, backend: str) -> list[str]:
@@ -215,8 +236,8 @@ def _list_hosts(document: Document, backend: str) -> list[str]:
     return hosts or certified
 
 
-def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str], frozenset[Guard]]]:
-    """Yield the paths and the guards of each rule of a route that leads to a backend."""
+def _list_rules(route: Document, backend: str) -> Iterator[tuple[object, frozenset[str], frozenset[Guard]]]:
+    """Yield each rule of a route that leads to a backend, with its paths and its guards."""
     rules = []
     for key in ("rules", "routes", "http"):
         for rule in get_list(route.value, "spec", key):
@@ -241,11 +262,11 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[frozenset[str],
         for entry in filters:
             name = str(get_field(entry, "name") or "externalAuth")
             shown = step._replace(text=f"the filter {name}")
-            guards.add(Guard(freeze(entry), shown, checks_callers=bool(_CHECKS_CALLERS.search(name))))
+            guards.add(Guard(freeze(entry), shown))
         if listeners and all(listeners):
             shown = step._replace(text=f"the listener of {step.text}")
-            guards.add(Guard(frozenset(map(str, listeners)), shown, checks_callers=False))
-        yield frozenset(paths), frozenset(guards)
+            guards.add(Guard(frozenset(map(str, listeners)), shown))
+        yield rule, frozenset(paths), frozenset(guards)
 
 
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
@@ -261,7 +282,7 @@ def _list_settings(document: Document, environment: Environment) -> Iterator[Set
             for key, value in as_mapping(get_field(document.value, *at)).items():
                 if key in ("loadBalancerSourceRanges", "gatewayClassName", "authorization", "ipAllowPolicy"):
                     yield Setting(key, freeze(value), step_at(document, *at, key))
-    elif "auth" in (document.ref.name or ""):
+    elif any(map(LOGIN_PROXY.search, list_programs(document))):
         pod = read_pod(document, document.ref.namespace or "", environment)
         yield Setting("the authentication", "", pod.step())
         for container in pod.containers:
@@ -287,23 +308,12 @@ def read_guards(
             elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
                 # Each of a list of middlewares is a guard.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
-                    hint = part if name.endswith(("middlewares", "plugins", "snippet")) else name
-                    guards.add(
-                        Guard((name, part.strip()), shown, checks_callers=bool(_CHECKS_CALLERS.search(hint)))
-                    )
+                    guards.add(Guard((name, part.strip()), shown))
         guards.update(_list_features(hop, ("spec", "policies")))
-    # A policy that may not be deployed protects nothing that is.
-    ignored = environment.assumed if environment.assumed.isdisjoint(hops) else set()
-    for group, found in _group_policies(environment, hops, guesses):
-        policies = [policy for policy in found if policy not in ignored and not _is_dry_run(policy)]
-        for guard in _read_policies(policies):
-            policy = guard.step.document
-            assert policy is not None
-            # A mesh policy without a namespace may well be another application's.
-            is_certain = policy not in guesses and bool(policy.ref.namespace or policy.ref.group != _ISTIO)
-            checks = guard.checks_callers and is_certain
+    for group, policies in _group_policies(environment, hops, guesses):
+        for guard in _read_policies([policy for policy in policies if not is_dry_run(policy)]):
             # An equal policy on another Gateway, or for other Pods, does not replace this one.
-            guards.add(replace(guard, value=(group, guard.value), checks_callers=checks))
+            guards.add(replace(guard, value=(group, guard.value)))
     return frozenset(_merge_allow_lists(guards))
 
 
@@ -311,25 +321,24 @@ def _group_policies(
     environment: Environment, hops: Sequence[Document], guesses: Sequence[Document]
 ) -> Iterator[tuple[str, list[Document]]]:
     """Yield each set of policies that may act together, with a name by which it is compared."""
-    yield "Pods", list(guesses)
+    # A policy that a kustomization leaves out protects nothing that is deployed.
+    ignored = environment.unlisted if environment.assumed.isdisjoint(hops) else set()
+    guesses = [policy for policy in guesses if policy not in ignored]
+    yield "Pods", guesses
     for policy in guesses:
         yield freeze(get_field(policy.value, "spec", "selector")), [policy]
     for hop in dict.fromkeys(hops):
-        policies = environment.graph.list_guards(hop)
+        policies = [policy for policy in environment.graph.list_guards(hop) if policy not in ignored]
         name = f"Gateway {hop.ref.name}" if hop.ref.kind == "Gateway" else hop.ref.kind
         name = "Pods" if describe_pods(hop) else name
         yield name, policies
         # An example in `docs/`, or another application's policy, must not make up for a weaker real one.
         certain = []
         for policy in policies:
-            is_deployed = environment.sources[policy].definition or not environment.sources[hop].definition
+            is_deployed = policy not in environment.assumed or hop in environment.assumed
             if policy.ref.namespace and is_deployed:
                 certain.append(policy)
         yield f"{name} for certain", certain
-
-
-def _is_dry_run(policy: Document) -> bool:
-    return bool(get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true")
 
 
 def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
@@ -349,16 +358,10 @@ def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
     # A request needs any one rule of any ALLOW policy, so a policy without rules admits nobody.
     if allowing:
         rules = [rule for policy in allowing for rule in get_list(policy.value, "spec", "rules")]
-        checks = all(get_field(rule, "from") or get_field(rule, "when") for rule in rules)
         names = ", ".join(sorted({str(policy.ref.name) for policy in allowing}))
         step = Step(f"rules of AuthorizationPolicy {names}", allowing[-1], ("spec", "rules"))
         sections = frozenset(name for policy in allowing for name in _list_sections(policy))
-        yield Guard(
-            ("rules", sections),
-            step,
-            freeze([_NOBODY, *sorted(rules, key=freeze)]),
-            checks_callers=checks,
-        )
+        yield Guard(("rules", sections), step, freeze([_NOBODY, *sorted(rules, key=freeze)]))
     yield from _read_mutual_tls(sorted(peers, key=_rank_scope))
 
 
@@ -373,12 +376,7 @@ def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
     open_ports = [port for port, mode in modes.items() if mode != "STRICT"]
     exceptions = freeze([_NOBODY, *open_ports])
     for port in modes.keys() - open_ports:
-        yield Guard(
-            ("mtls", port),
-            Step("mutual TLS", policies[-1], ("spec",)),
-            exceptions,
-            checks_callers=False,
-        )
+        yield Guard(("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions)
 
 
 def _rank_scope(policy: Document) -> tuple[bool, bool]:
@@ -403,9 +401,7 @@ def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
                 options = {**as_mapping(value), "sourceRange": None}
                 yield Guard((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))
             else:
-                # Istio's RequestAuthentication also admits requests without a token.
-                checks = bool(_CHECKS_CALLERS.search(key)) and policy.ref.kind != "RequestAuthentication"
-                yield Guard((key, freeze([value, sections])), step, checks_callers=checks)
+                yield Guard((key, freeze([value, sections])), step)
 
 
 def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
@@ -424,5 +420,5 @@ def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
     if len(allow_lists) == 1:
         yield from allow_lists
     elif allow_lists:
-        shown = min(allow_lists, key=lambda guard: (not guard.checks_callers, str(guard.step)))
-        yield Guard(frozenset(allow_lists), shown.step, checks_callers=shown.checks_callers)
+        shown = min(allow_lists, key=lambda guard: str(guard.step))
+        yield Guard(frozenset(allow_lists), shown.step)

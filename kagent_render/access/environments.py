@@ -8,25 +8,22 @@ from __future__ import annotations
 
 import posixpath
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
-from functools import cache, cached_property
+from functools import cached_property
 from itertools import permutations
-from pathlib import PurePosixPath
 from typing import Final
 
 from kagent_render.access.rbac import Rbac
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import get_field, is_primary
 from kagent_render.sources.checkout import is_within, parent_paths
+from kagent_render.sources.deployment import Deployment
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import KustomizeSource, Source, split_words
+from kagent_render.sources.kinds import Source, split_words
 from kagent_render.sources.references import (
-    is_agent,
     is_installation,
-    list_references,
 )
 
 _OWN_CLUSTER: Final = "in-cluster"
@@ -34,7 +31,7 @@ _OWN_CLUSTER: Final = "in-cluster"
 _Name = tuple[str, str, str | None, str | None]
 """An object's group, kind, name and namespace."""
 _LeftOut = dict[Source, set[Source]]
-"""Maps each source that a kustomization leaves out to its owners, which would deploy it if it were listed."""
+"""Maps each source that may not be deployed to the builds, if any, that would deploy it if they listed it."""
 
 
 @dataclass(eq=False)
@@ -47,7 +44,9 @@ class Environment:
         sources: The source of each of its objects.
         assumed: The objects that may not be deployed at all.
         turned_off: Those of them that Flux would deploy, if a kustomization did not leave them out.
-        left_out: The sources that a kustomization leaves out, whether or not they could be built.
+        left_out: The sources that may not be deployed, whether or not they could be built.
+        unlisted: The assumed objects that a kustomization leaves out.
+        undeployed: The sources that have no deployer, although Flux or Argo CD is in charge.
     """
 
     name: str
@@ -57,6 +56,12 @@ class Environment:
     graph: ObjectGraph
     turned_off: set[Document] = field(default_factory=set)
     left_out: set[Source] = field(default_factory=set)
+    unlisted: set[Document] = field(default_factory=set)
+    undeployed: set[Source] = field(default_factory=set)
+
+    def is_deployed(self, document: Document | None) -> bool:
+        """Return whether an object has a deployer, or needs none."""
+        return document is None or self.sources.get(document) not in self.undeployed
 
     @cached_property
     def rbac(self) -> Rbac:
@@ -133,10 +138,40 @@ def _is_same_cluster(first: str, second: str) -> bool:
     return first == second or f"://{first}." in second or f"://{second}." in first
 
 
-def find_environments(inventory: Inventory, find_project: Callable[[Source], str]) -> list[Environment]:
-    """Return at least one environment. `find_project` gives the directory of a source's project, or ""."""
-    left_out = _find_left_out(inventory)
-    stacks = _list_stacks(inventory, find_project, left_out)
+def find_environments(
+    inventory: Inventory, find_project: Callable[[Source], str], rendered: Collection[str]
+) -> list[Environment]:
+    """Return at least one environment.
+
+    Args:
+        inventory: What the repository holds.
+        find_project: Gives the directory of a source's project, or "".
+        rendered: The projects that are deployed through their output, so their manifests need no deployer.
+    """
+    deployment, left_out, undeployed = Deployment(inventory.sources), _LeftOut(), set()
+    for source in inventory.sources:
+        if deployment.lacks_deployer(source) and find_project(source) not in rendered:
+            undeployed.add(source)
+        if source in undeployed or source.chain[0] in deployment.left_out:
+            left_out[source] = _list_owners(source, deployment)
+    clusters = _group_stacks(_list_stacks(inventory, find_project, left_out))
+
+    environments = []
+    for members, sources in zip(clusters, _place_sources(clusters, left_out), strict=True):
+        name = members[0].name if len(clusters) > 1 else ""
+        environments.append(_assemble(name, members, sources, inventory))
+        environments[-1].undeployed = sources & undeployed
+        for source in sources & left_out.keys():
+            environments[-1].left_out.add(source)
+            if source.chain[0] in deployment.left_out:
+                environments[-1].unlisted.update(source.objects)
+            if any(map(_is_flux, left_out[source] or (() if source.is_plain else sources))):
+                environments[-1].turned_off.update(source.objects)
+    return environments
+
+
+def _group_stacks(stacks: Sequence[_Stack]) -> list[list[_Stack]]:
+    """Return the stacks of each cluster."""
     counts = Counter(name for stack in stacks for name in (*stack.objects, *stack.deployers))
     has_destinations = len({stack.destination for stack in stacks} - {""}) > 1
     contested, common = [], []
@@ -162,17 +197,7 @@ def find_environments(inventory: Inventory, find_project: Callable[[Source], str
             if all(winners[name] is document for name, document in stack.objects.items()):
                 placed.add(stack)
         clusters.append([*members, *common])
-    clusters = clusters or [common]
-
-    environments = []
-    for members, sources in zip(clusters, _place_sources(clusters, left_out), strict=True):
-        name = members[0].name if len(clusters) > 1 else ""
-        environments.append(_assemble(name, members, sources, inventory))
-        for source in sources & left_out.keys():
-            environments[-1].left_out.add(source)
-            if any(map(_is_flux, left_out[source])):
-                environments[-1].turned_off.update(source.objects)
-    return environments
+    return clusters or [common]
 
 
 def _place_sources(clusters: list[list[_Stack]], left_out: _LeftOut) -> list[set[Source]]:
@@ -195,7 +220,12 @@ def _list_stacks(
     start = [document for document in inventory.objects if is_primary(document) or is_installation(document)]
     relevant = set(inventory.graph.follow(start))
     stacks: dict[tuple[str, bool], _Stack] = {}
-    loose = [found for source in inventory.sources if source.is_plain for found in source.objects]
+    loose = [
+        found
+        for source in inventory.sources
+        if source.is_plain and source not in left_out
+        for found in source.objects
+    ]
     directories = _find_forks(relevant.intersection(loose))
     argo_directories = _find_argo_clusters([found for found in loose if found.ref.kind == "Application"])
     for source in inventory.sources:
@@ -207,11 +237,11 @@ def _list_stacks(
         places = [name, *parent_paths(name)] if outermost.is_plain or _is_argo(outermost) else []
         group = next((place for place in places if place in forks), name)
         stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
-        stack.destination = stack.destination or destination
         stack.sources[source] = name
         if is_assumed:
             stack.assumed.update(source.objects)
             continue
+        stack.destination = stack.destination or destination
         deployer = source.definition
         if deployer and deployer.ref.name and (source.matters or deployer.ref.kind == "Kustomization"):
             stack.deployers.add(_name(deployer))
@@ -297,73 +327,12 @@ def read_destination(source: Source) -> str:
     return destination
 
 
-def _find_left_out(inventory: Inventory) -> _LeftOut:
-    find_kustomization = cache(inventory.checkout.find_kustomization)
-    builders: dict[Source, list[Source]] = {}
-    roots = {source.chain[0] for source in inventory.sources}
-    results = {root: _check_left_out(root, inventory, find_kustomization) for root in roots}
-    for source in inventory.sources:
-        is_left_out, found = results[source.chain[0]]
-        if is_left_out:
-            builders[source] = found
-    # An application that is turned off can leave out files of its own. They have the same owners as it has.
-    left_out = {}
-    for source in builders:
-        above = [source]
-        for inner in above:
-            above += [builder for builder in builders.get(inner, ()) if builder not in above]
-        left_out[source] = set(above) - builders.keys()
-    return left_out
-
-
-def _check_left_out(
-    root: Source, inventory: Inventory, find_kustomization: Callable[[str], str | None]
-) -> tuple[bool, list[Source]]:
-    """Return whether a kustomization leaves a source out, and the sources that build that kustomization.
-
-    It must be beside the source or up to two directories above, or else list the directories beside it.
-    """
-    for depth, directory in enumerate(list(parent_paths(root.path))[:3]):
-        neighbor = find_kustomization(directory)
-        if neighbor is None or neighbor in root.inputs or EXTERNAL_DIRECTORY in root.path:
-            continue
-        builders = []
-        for source in inventory.sources:
-            if neighbor in source.inputs and source.chain[0] is not root:
-                builders.append(source)
-        if root.is_plain and depth == 0:
-            return True, builders
-        # An overlay or an Application may be applied by hand, unless Flux or Argo CD manages its place.
-        for builder in builders:
-            if builder.definition:
-                return root.path not in builder.inputs, builders
-    builders = _find_sibling_users(root, inventory)
-    return bool(builders), builders
-
-
-def _find_sibling_users(root: Source, inventory: Inventory) -> list[Source]:
-    """Return the Flux or Argo CD builds that include the bases beside one that nothing lists.
-
-    In Flux's usual layout, `apps/prod` picks some of `apps/base/*`. The others are turned off.
-    """
-    if not isinstance(root, KustomizeSource) or root.definition:
-        return []
-    parent, users = PurePosixPath(root.path).parent.parent, list[Source]()
-    own = {_name(document)[:3] for document in root.objects}
-    agent_files = {
-        found.path for found in root.objects if is_primary(found) or found.ref.kind == "HelmRelease"
-    }
-    for source in inventory.sources if parent.name else ():
-        if not isinstance(source, KustomizeSource) or not source.definition:
-            continue
-        # If it has a deployed build's agents or most of its objects, it is the overlay of another cluster.
-        shared = own.intersection(_name(document)[:3] for document in source.objects)
-        if 2 * len(shared) > len(own) or not agent_files.isdisjoint(source.inputs):
-            return []
-        bases = source.candidate.plan.rewritten.keys() - {source.candidate.plan.path}
-        if any(PurePosixPath(path).parent.parent == parent for path in bases):
-            users.append(source)
-    return users
+def _list_owners(source: Source, deployment: Deployment) -> set[Source]:
+    """Return the builds that leave out a source, or else the application that it belongs to."""
+    above = [source]
+    for inner in above:
+        above += [owner for owner in deployment.left_out.get(inner.chain[0], ()) if owner not in above]
+    return {owner for owner in above[1:] if owner.chain[0] not in deployment.left_out}
 
 
 def _assemble(
@@ -384,7 +353,6 @@ def _assemble(
         defined.update(stack.objects)
     if len(environment.sources) != len(inventory.objects):
         environment.graph = ObjectGraph(environment.sources)
-    environment.assumed.update(_find_strays(environment))
     return environment
 
 
@@ -395,23 +363,3 @@ def _list_applied(source: Source, stack: _Stack) -> list[Document]:
         if other.definition is source.definition and other.order > source.order and other.is_built:
             replaced.update(map(_name, other.objects))
     return [document for document in source.objects if _name(document) not in replaced]
-
-
-def _find_strays(environment: Environment) -> Iterator[Document]:
-    """Yield the objects that nothing deploys, although Flux or Argo CD deploys what they belong to.
-
-    Otherwise an example in `docs/` would excuse the same binding or route, or stand in for a model.
-    """
-    for document, source in environment.sources.items():
-        if source.definition is None:
-            continue
-        ref, related = document.ref, []
-        if ref.kind == "ServiceAccount":
-            related = environment.graph.find(ref.kind, ref.namespace, ref.name or "")
-        elif ref.kind == "Service":
-            related = environment.graph.find_mentions(ref.kind, ref.namespace, ref.name or "")
-        for reference in list_references(document) if is_agent(document) else ():
-            related += environment.graph.find(*reference[:3]) if reference.kind == "ModelConfig" else ()
-        for other in related:
-            if environment.sources[other].definition is None and EXTERNAL_DIRECTORY not in other.path:
-                yield other

@@ -104,7 +104,8 @@ def evaluate(
         return _name_project(view.find_project(source))
 
     accesses = []
-    for environment in find_environments(view.inventory, find_project):
+    rendered = {_name_project(root) for root, _ in compiled if root.config and not root.config.locks_only}
+    for environment in find_environments(view.inventory, find_project, rendered & built.keys()):
         profiler, profiles = Profiler(environment), list[Profile]()
         for document, source in environment.sources.items():
             if not is_agent(document) or EXTERNAL_DIRECTORY in source.path or view.is_excluded(source.path):

@@ -67,6 +67,7 @@ EgressPolicy:
 AgentPlugin: {agentRef, image, imagePullPolicy, targetProfile, config, env: {name, value, valueFrom}}
 0.x:
   {type, description, documentationUrl, iconUrl, provider, version, memory,
+   substrate: {workerPoolRef: {apiGroup, kind, name}},
    allowedNamespaces: {from, selector}, sandbox: {network: {allowedDomains}},
    skills: {refs, gitRefs: {name, path, ref, url}, s3Refs: {name, region, uri}, gitAuthSecretRef,
      imagePullSecrets, initContainer: {env, resources}},

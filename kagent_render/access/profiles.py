@@ -17,7 +17,7 @@ from kagent_render.access.entrances import read_installation
 from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, read_pod
 from kagent_render.access.powers import Accounts, Power, named_extent
-from kagent_render.access.rbac import ANY, EVERYTHING
+from kagent_render.access.rbac import ANY, EVERYTHING, Permissions
 from kagent_render.access.servers import CHART_SERVER, Headers, Login, Server
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
@@ -139,6 +139,7 @@ class Profile:
         hosts: The addresses that its policy lets it connect to.
         pods: Its own Pods and plugins. Those of its servers are in `bindings`.
         skills: The repository of each skill.
+        sub_agents: The extent that each sub-agent would have as an unknown part, if it were deleted.
         runs_any_code: Whether it has a shell or an unknown program, which can use `hosts` in any way.
         services: The Services through which it can be called.
         is_unused: Whether it stands for a server that no agent uses.
@@ -159,6 +160,7 @@ class Profile:
     pods: list[Pod] = field(default_factory=list)
     skills: list[Connection] = field(default_factory=list)
     missing_models: list[Step] = field(default_factory=list)
+    sub_agents: list[Permissions] = field(default_factory=list)
     runs_any_code: bool = False
     services: list[NamespacedName] = field(default_factory=list)
     gaps: list[Gap] = field(default_factory=list)
@@ -198,6 +200,15 @@ class Profile:
                     yield ToolPower(
                         tool, power._replace(assumptions=power.assumptions | {MAY_NOT_BE_DEPLOYED})
                     )
+
+    def list_disabled_tools(self) -> list[str]:
+        """Name the tools that the agent lists, but that its server's options turn off."""
+        names = set()
+        for tool in self.tools:
+            effects = [effect for effect, _, _ in tool.server.find_effects(tool.name)] if tool.server else []
+            if effects and all(effect is None for effect in effects):
+                names.add(tool.name)
+        return sorted(names)
 
     def add_unknown(self, member: str, reason: Step, *identity: str) -> None:
         """Record a part of the agent whose effect cannot be established."""
@@ -390,6 +401,8 @@ class Profiler:
                 if self._is_missing(referrer, found):
                     reason = Step(f"AgentTemplate {name} was not found", referrer, at)
                     profile.add_unknown(member, reason, "AgentTemplate", name)
+                elif member:
+                    profile.sub_agents.append(named_extent(freeze(["AgentTemplate", name])))
                 templates.extend((new, ("spec",), member) for new in found if new not in profile.documents)
                 profile.documents |= dict.fromkeys(found, profile.namespace)
 
@@ -454,7 +467,11 @@ class Profiler:
                 is_cycle = not {*callers, written}.isdisjoint(found)
                 if is_cycle or self._is_missing(written, found):
                     problem = "is part of a cycle" if is_cycle else "was not found"
-                    profile.add_unknown(child, step._replace(text=f"{kind} {name} {problem}"), home, name)
+                    profile.add_unknown(
+                        child, step._replace(text=f"{kind} {name} {problem}"), home, name, problem
+                    )
+                if found:
+                    profile.sub_agents.append(named_extent(freeze([home, name, "was not found"])))
                 for document in found:
                     self._add_v0_agent(profile, document, home, child, (*callers, written))
             elif not has_server:

@@ -10,7 +10,7 @@ from itertools import pairwise, takewhile
 from typing import Any, Final
 
 from kagent_render.access.claims import ANNOTATION
-from kagent_render.access.entrances import list_entrances
+from kagent_render.access.entrances import list_bots, list_entrances
 from kagent_render.access.environments import Environment
 from kagent_render.access.profiles import SANDBOXED_SHELL, Profile, ToolPower
 from kagent_render.access.rbac import ANY, Permissions
@@ -20,6 +20,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
+from kagent_render.sources.kinds import HelmSource
 from kagent_render.sources.routes import NamespacedName
 
 _PHRASES: Final = {
@@ -263,15 +264,28 @@ def describe_installation(
     services, shells = set[tuple[str, str]](), []
     for profile in profiles:
         services.update(profile.services, *map(list_services, profile.servers))
-        if any(not tool.server and SANDBOXED_SHELL in tool.powers for tool in profile.tools):
+        has_shell = any(
+            SANDBOXED_SHELL in tool.powers or (tool.name == "shell" and tool.powers) for tool in profile.tools
+        )
+        if has_shell and environment.is_deployed(profile.document):
             shells.append({"agent": f"{profile.namespace}/{profile.name}", "harness": profile.harness})
-    entrances = {}
+    services.update(
+        service for service in environment.graph.callers if service[1].endswith("kagent-controller")
+    )
+    entrances, ignored = {}, list[dict[str, str]]()
+    for source in environment.stacks:
+        if isinstance(source, HelmSource):
+            ignored += ({"path": source.path, "value": value} for value in source.list_ignored_switches())
     for namespace, name in sorted(services):
-        for entrance in list_entrances(environment, namespace, name):
+        for entrance in (
+            *list_entrances(environment, namespace, name),
+            *list_bots(environment, namespace, name),
+        ):
             entry = {
                 "service": f"{namespace}/{name}".lstrip("/"),
                 "way": entrance.way,
-                "guards": sorted({guard.step.text for guard in entrance.guards}),
+                "guards": list(entrance.guards),
+                "deployed": environment.is_deployed(entrance.steps[0].document),
                 "via": list(map(str, entrance.steps)),
             }
             entrances[repr(entry)] = entry
@@ -279,7 +293,8 @@ def describe_installation(
         "environment": environment.name,
         "loginMode": login_mode or None,
         "shells": shells,
-        "entrances": list(entrances.values()),
+        "entrances": sorted(entrances.values(), key=lambda entry: bool(entry["guards"])),
+        "ignoredValues": ignored,
     }
 
 

@@ -14,6 +14,7 @@ from functools import lru_cache
 from typing import Final, ParamSpec, TypeVar, cast
 
 from kagent_render.access.catalog import load_catalog
+from kagent_render.access.checks import format_checks
 from kagent_render.access.entrances import list_entrances, read_guards, read_installation, simplify_name
 from kagent_render.access.environments import Environment, read_destination
 from kagent_render.access.grants import Grant
@@ -23,7 +24,7 @@ from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets, rea
 from kagent_render.access.powers import Account, describe_role, list_direct_powers, named_extent
 from kagent_render.access.profiles import SANDBOXED_SHELL, Connection, Profile, ToolPower, read_connection
 from kagent_render.access.rbac import ANY, EVERYTHING
-from kagent_render.access.report import format_names, format_permissions
+from kagent_render.access.report import format_permissions
 from kagent_render.access.servers import Server, normalize_address
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Guard, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import SourcePosition
@@ -54,12 +55,15 @@ _KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|
 """kagent's own images. Its users trust them already, and their names change between its releases."""
 _SERVICE_URL: Final = re.compile(r"(\w+://)?[\w.-]+\.svc(\.cluster\.local)?\.?(:\d+)?(/|$)")
 _LOGGING: Final = re.compile(
-    r"(?i).*(log[-_.]?(level|format|json)\w*|[ _]log|logging|otel_\w+|tracing| tz|unbuffered)=.*"
-    r"|.*[ _-](debug|verbose|verbosity)=(true|false|\d|\S*\*|)"
+    r"(?i).*[ _.-](log([-_.]?(level|format|json)\w*)?|logging|otel_\w+|tracing|tz|(python)?unbuffered)"
 )
-"""Matches `NAME=VALUE` for the settings of logs and traces."""
-_READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?=(true|1|)")
-"""Matches the usual switch for a server's write tools, if it turns them off."""
+"""Matches the names of the settings for logs and traces."""
+_VERBOSITY: Final = re.compile(r"(?i).*[ _-](debug|verbose|verbosity)")
+_LOG_VALUE: Final = re.compile(
+    r"(?i)(trace|debug|info|warn(ing)?|error|fatal|json|text|console|logfmt|true|false|\d|\S*\*)( |$)"
+)
+_READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?")
+"""Matches the name of the usual switch for a server's write tools."""
 _CLOUD_IDENTITY: Final = re.compile(
     r".*/role-arn|iam\..*|azure\.workload\.identity/.*|vault\.hashicorp\.com/(role|agent-inject-secret.*)"
 )
@@ -95,12 +99,17 @@ def _list_abilities(profile: Profile) -> Iterator[Grant]:
         tool, power = tool_power
         if not tool.needs_approval and power.extent != SANDBOXED_SHELL.extent:
             yield grant_ability(tool_power)
+    # Deleting a sub-agent leaves its name behind, and that gives the caller nothing new.
+    for extent in profile.sub_agents:
+        yield Grant((Ability.UNKNOWN, extent), "", "", (), is_per_agent=True, is_only_guards=True)
 
 
 def grant_ability(tool_power: ToolPower) -> Grant:
     """Return the grant for one ability of one tool, whether or not it needs approval."""
     tool, power = tool_power
-    login = tool.server.login if tool.server else frozenset()
+    login: Hashable = tool.server.login if tool.server else frozenset()
+    if power.ability is Ability.UNKNOWN and not (tool.name or power.bound):
+        login = power.extent  # This is a whole sub-agent or image.
     # Pinning a server turns `unknown` into `write`, and gives the agent nothing.
     ability = Ability.UNKNOWN if power.ability is Ability.WRITE else power.ability
     # Unless a role in Git limits the tool, its login does, and nothing says which of two is stronger.
@@ -156,9 +165,7 @@ def _list_addresses(pod: Pod) -> Iterator[Connection]:
     settings = [setting for container in pod.containers for setting in pod.list_settings(container)]
     for name, value, step in (*settings, *pod.list_configuration(), *pod.list_secret_templates()):
         # The traces of an agent hold its conversations, whereas those of a server are only logging.
-        if name.upper().endswith("NO_PROXY") or (
-            pod_template(pod.document) and _LOGGING.fullmatch(f"{name}=")
-        ):
+        if name.upper().endswith("NO_PROXY") or (pod_template(pod.document) and _LOGGING.fullmatch(name)):
             continue
         addresses = find_addresses(value)
         if re.search(r"(?i)(host|proxy|endpoint|url|addr(ess)?)$", name):
@@ -528,7 +535,7 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
         settings += pod.list_configuration()
         # The rest of a Secret's template mostly shapes the login, apart from its addresses.
         for setting in pod.list_secret_templates():
-            if _READ_ONLY.fullmatch(f"{setting.name}={setting.value}"):
+            if _is_read_only(setting.name, setting.value):
                 settings.append(setting)
     for container in pod.containers:
         image = image_repository(
@@ -556,20 +563,35 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
 
 def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bool) -> Iterator[Grant]:
     guards = set(_list_restrictions(pod))
-    for name, value, step in settings:
-        if _READ_ONLY.fullmatch(f"{name}={value}"):
-            guards.add(Guard("read-only", step._replace(text=name)))
-        elif not _LOGGING.fullmatch(f"{name}={value}"):
+    for name, value, step in _without_logging(settings):
+        if _is_read_only(name, value):
+            guards.add(Guard(("read-only", name), step._replace(text=name)))
+        else:
             # The version of a package is like the tag of an image.
             unversioned = re.sub(r"(@|==)(v?\d+(\.\d+){1,2}([a-z-][\w.]*)?|latest)(?=\s|$)", "", value)
             text, target = _describe_setting(pod, name, value)
             yield replace(_own(pod.name, (name, unversioned), text, step), target=target)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
-            if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(f"{name}="):
+            if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(name):
                 guards.add(Guard(name, step._replace(text=name)))
     yield replace(
         _own(pod.name, "restrictions", "", pod.step()), guards=frozenset(guards), is_only_guards=True
     )
+
+
+def _is_read_only(name: str, value: str) -> bool:
+    return bool(_READ_ONLY.fullmatch(name)) and value.lower() in ("true", "1", "")
+
+
+def _without_logging(settings: Iterable[Setting]) -> Iterator[Setting]:
+    for name, value, step in settings:
+        if not (_LOGGING.fullmatch(name) or _VERBOSITY.fullmatch(name)):
+            yield Setting(name, value, step)
+        elif name.startswith("argument ") or _VERBOSITY.fullmatch(name):
+            # Any word after the level may be the package that runs, and `DEBUG=:5678` may open a debugger.
+            level = _LOG_VALUE.match(value)
+            if rest := value[level.end() if level else 0 :]:
+                yield Setting("the command" if name.startswith("argument ") else name, rest, step)
 
 
 def _describe_setting(pod: Pod, name: str, value: str) -> tuple[str, str]:
@@ -714,9 +736,9 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
     # The chart's login proxy leads to its UI, so putting it in front adds a guard and no way in.
     target = name.replace("kagent-oauth2-proxy", "kagent-ui")
     proxy = frozenset([Guard("proxy", Step(name))] if target != name else ())
-    for way, paths, guards, steps in list_entrances(environment, namespace, name):
+    for way, paths, guards, steps, checks in list_entrances(environment, namespace, name):
         subject = f"Service {namespace}/{target}".replace(" /", " ")
-        note = _describe_guards(guards | proxy, target, environment)
+        note = _describe_checks(checks, target, environment)
         for path in sorted(paths):
             yield Grant(
                 (namespace, target, way),
@@ -740,14 +762,9 @@ def _grant_mesh_guards(holder: str, workload: Document, environment: Environment
     )
 
 
-def _describe_guards(guards: Iterable[Guard], service: str, environment: Environment) -> str:
+def _describe_checks(checks: Sequence[str], service: str, environment: Environment) -> str:
     """Say what keeps strangers out of a new way in."""
-    names = sorted({guard.step.text for guard in guards if guard.checks_callers})
-    note = (
-        f"behind {format_names(names)} (not evaluated)"
-        if names
-        else "no login or allow list was recognized on the way"
-    )
+    note = format_checks(checks)
     is_kagent = service.endswith(("kagent", "kagent-ui", "kagent-controller"))
     mode = read_installation(environment).login_mode if is_kagent else ""
     return f"{note}; kagent's own login: {mode}" if mode else note
@@ -920,7 +937,8 @@ def _list_unread(profile: Profile) -> Iterator[Grant]:
     for gap in profile.gaps:
         is_left_out = gap.source in profile.environment.left_out
         # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.
-        if is_left_out and gap.reason is Reason.BUILD_FAILED:
+        may_lack_values = isinstance(gap.source, HelmSource) and not gap.source.definition
+        if is_left_out and gap.reason is Reason.BUILD_FAILED and not may_lack_values:
             continue
         assumptions = frozenset([MAY_NOT_BE_DEPLOYED] if is_left_out else ())
         for digest in gap.grants:
@@ -987,6 +1005,9 @@ def _mark_assumed(grants: Iterable[Grant], profile: Profile) -> Iterator[Grant]:
             if _needs_flux(grant, profile.environment):
                 continue
             more.add(MAY_NOT_BE_DEPLOYED)
+            # Listing a file is a gain even in a kustomization that is only applied by hand.
+            if any(step.document in profile.environment.unlisted for step in grant.path):
+                more.add("a kustomization leaves it out")
         yield replace(grant, assumptions=grant.assumptions | more) if more else grant
 
 

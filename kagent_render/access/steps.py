@@ -44,14 +44,12 @@ def _locate(document: Document, at: FieldPath) -> SourcePosition:
 class Guard:
     """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
 
-    If it is a list of allowed addresses or callers, `admits` has that list as JSON. `checks_callers` is
-    false if it only narrows the route, as a listener does, or if it may not apply. That too is only shown.
+    If it is a list of allowed addresses or callers, `admits` has that list as JSON.
     """
 
     value: Hashable
     step: Step = field(compare=False)
     admits: str = "null"
-    checks_callers: bool = field(default=True, compare=False)
 
 
 def step_at(document: Document, *at: str | int) -> Step:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from kagent_render.access.checks import format_checks
 from kagent_render.access.report import format_names
 from kagent_render.common.diagnostics.markdown import code_span
 from kagent_render.common.diagnostics.text import Style, printable
@@ -25,7 +26,8 @@ _LEGEND: Final = {
     "(": "(): only with approval",
     "+": "+: indirect",
     "~": "~: assumed",
-    "?": "?: not ruled out",
+    "": "write: changes by other tools",
+    "?": "?: not ruled out; `show AGENT` prints the annotation that classifies its tools",
     "*": "*: the worst of its environments",
 }
 _LOGINS: Final = {
@@ -88,12 +90,20 @@ def merge_environments(agents: Sequence[_Json]) -> Sequence[_Json]:
     by_id: dict[str, list[_Json]] = {}
     for agent in agents:
         by_id.setdefault(agent["id"], []).append(agent)
-    merged = []
+    merged: list[_Json] = []
     for name, variants in by_id.items():
         mark = "*" if any(variant["abilities"] != variants[0]["abilities"] for variant in variants) else ""
         abilities = [entry for variant in variants for entry in variant["abilities"]]
         merged.append({"id": name + mark, "abilities": abilities, "variants": variants})
-    return merged if len(agents) > _MAX_ROWS else agents
+    differs = any(agent["id"].endswith("*") for agent in merged)
+    return agents if differs and len(agents) <= _MAX_ROWS else merged
+
+
+def split_deployed(agents: Sequence[_Json]) -> tuple[list[_Json], list[_Json]]:
+    """Return the deployed agents, and the others. A spare copy of a deployed agent is in neither list."""
+    deployed = [agent for agent in agents if agent["deployed"]]
+    names = {agent["id"] for agent in deployed}
+    return deployed, [agent for agent in agents if agent["id"] not in names]
 
 
 def _list_rows(agents: Sequence[_Json]) -> list[list[str]]:
@@ -113,20 +123,21 @@ def _format_legend(rows: Sequence[list[str]]) -> str:
 
 
 def _format_warning(agents: Sequence[_Json]) -> str:
-    count = sum(map(_can_leak_secrets, agents))
+    count = len({agent["id"] for agent in agents if _can_leak_secrets(agent)})
     return (
         f"{plural(count, 'agent')} can both read Secrets and send data out, without approval" if count else ""
     )
 
 
 def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[str]]:
-    """Return what to say under the labels Login, Shell and Entrances. The text is untrusted."""
+    """Return what to say under labels such as Login and Entrances. The text is untrusted."""
     logins: dict[str, list[str]] = {}
-    entrances: dict[tuple[bool, str], list[str]] = {}
+    entrances: dict[tuple[bool, bool, str], list[str]] = {}
     for installation in installations:
         logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
         for entrance in installation["entrances"]:
-            key = bool(entrance["guards"]), f"{entrance['way']} → {entrance['service']}"
+            text = f"{entrance['way']} → {entrance['service']}: {format_checks(entrance['guards'])}"
+            key = not entrance["deployed"], bool(entrance["guards"]), text
             entrances.setdefault(key, []).append(installation["environment"])
 
     def locate(text: str, names: list[str]) -> str:
@@ -134,14 +145,23 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
 
     login = "; ".join(locate(mode, names) for mode, names in sorted(logins.items()))
     shells = [shell for installation in installations for shell in installation["shells"]]
-    shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none"
+    shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none built in"
     if any(shell["harness"] for shell in shells):
         shell += "; a kagent 1.0 shell bypasses tool lists and approvals"
     ways = [
-        locate(f"{way} ({'guarded' if is_guarded else 'no guard'})", list(dict.fromkeys(names)))
-        for (is_guarded, way), names in sorted(entrances.items())
+        locate(way + " (no deployer found)" * lacks_deployer, list(dict.fromkeys(names)))
+        for (lacks_deployer, _, way), names in sorted(entrances.items())
     ]
-    return {"Login": [_LOGINS.get(login, login)], "Shell": [shell], "Entrances": ways or ["none found"]}
+    rows = {"Login": [_LOGINS.get(login, login)], "Shell": [shell], "Entrances": ways or ["none found"]}
+    ignored: dict[str, list[str]] = {}
+    for entry in (entry for installation in installations for entry in installation["ignoredValues"]):
+        ignored.setdefault(entry["path"], []).append(entry["value"])
+    for path, values in ignored.items():
+        text = (
+            f"kagent's chart ignores {format_names(values)} ({path}); see `helm show values` for its switches"
+        )
+        rows.setdefault("Ignored", []).append(text)
+    return rows
 
 
 def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterator[str]:
@@ -164,15 +184,15 @@ def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterato
         name, *cells = map(str.ljust, row, [*widths[:-1], 0])
         colored = [style.bad(cell) if _is_unguarded(cell) else style.dim(cell) for cell in cells]
         yield f"{style.bad('!') if _can_leak_secrets(agent) else ' '} {name}  {'  '.join(colored)}"
-    for legend in textwrap.wrap(_format_legend(rows), max(columns - 2, room)):
-        yield style.dim(f"  {legend}")
+    for legend in textwrap.wrap(_format_legend(rows).replace(": ", ":\0"), max(columns - 2, room)):
+        yield style.dim("  " + legend.replace("\0", " "))  # A mark stays on the line of its meaning.
     if warning := _format_warning(agents):
         yield from ("", style.bad(f"! {warning}"))
 
 
 def format_markdown(report: _Json, picture: str) -> Iterator[str]:
     """Yield the table, a `picture` in Markdown and the paths. Text from manifests is quoted as code."""
-    agents = report["agents"]
+    agents, others = split_deployed(report["agents"])
     rows = _list_rows(agents)
     yield from ("## What agents can do", "")
     if warning := _format_warning(agents):
@@ -184,8 +204,11 @@ def format_markdown(report: _Json, picture: str) -> Iterator[str]:
     yield from ("", _format_legend(rows).replace("  ", "; "), "")
     for label, values in summarize_installations(report["installations"]).items():
         yield f"- {label}: {', '.join(map(code_span, values))}"
+    if others:
+        yield f"- No deployer found: {', '.join(dict.fromkeys(code_span(agent['id']) for agent in others))}"
     for entry in report["unreviewed"]:
         yield f"- **Not read:** {code_span(entry['path'])}: {code_span(entry['reason'])}"
+        yield f"  - {code_span(entry['remedy'])}"
     yield from ("", picture)
     for agent, (name, *_) in zip(agents, rows, strict=True):
         yield from ("", f"### {code_span(name)}", "") if agent["abilities"] else ()

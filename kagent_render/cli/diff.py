@@ -31,6 +31,7 @@ from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
 from kagent_render.review.model import Review, review_to_json
 from kagent_render.review.text import format_text
+from kagent_render.sources.cluster import Kubectl
 from kagent_render.sources.git.repository import RepositoryError, resolve_commit_id
 
 FORMATS = ("text", "json", "markdown", "html", "github")
@@ -91,6 +92,8 @@ def command(
         raise click.UsageError("`--cluster` cannot be used with HEAD or `--output-branch`")
     if environment and not options.reads_cluster:
         raise click.UsageError("`--environment` requires `--cluster`")
+    if options.reads_cluster:
+        Kubectl(options.context).log_in()
     with show_progress(options) as progress:
         if options.reads_cluster:
             review = diff_cluster(base, environment, options.context, options, progress)

@@ -35,7 +35,6 @@ from kagent_render.graph.impact import Way, find_impact, list_chains, match
 from kagent_render.graph.overview import MemberOverview, Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_render.pipeline.results import exit_code_for
 from kagent_render.show import Selection
 
 _WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}
@@ -68,7 +67,7 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
     """
     access = select_agents(options, arguments)
     projects = access.projects
-    reports = [project.report for project in projects]
+    reports = access.reports
     groups = [project.list_overviews(is_alone=len(projects) == 1) for project in projects]
     impacts = _query_impact(projects, groups, query) if query is not None else []
     for report in reports if options.format != "json" else ():
@@ -79,7 +78,7 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
     elif options.format != "text":
         click.echo(_WRITERS[options.format](_build_diagram(groups, impacts, brief)), nl=False)
         for file in access.unreviewed:
-            click.echo(printable(f"not read: {file['path']}: {file['reason']}"), err=True)
+            click.echo(printable(f"not read: {file['path']}: {file['reason']}; {file['remedy']}"), err=True)
     elif query is None:
         print_projects(
             access, options, lambda at, style: _format_agents(projects[at], groups[at], style, brief)
@@ -88,7 +87,7 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
         print_projects(access, options, lambda at, style: _format_impact(projects[at], impacts[at], style))
         count = sum(map(len, impacts))
         click.echo(f"{printable(query)} affects {plural(count, 'agent') if count else 'nothing'}", err=True)
-    sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
+    sys.exit(access.exit_code(strict=options.strict))
 
 
 def _build_diagram(groups: Sequence[list[Overview]], impacts: Sequence[_Impact], brief: bool) -> Diagram:

@@ -26,6 +26,8 @@ from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.migrate.adopt import Survey, check_not_deployed, propose_config, survey_directory
 from kagent_render.pipeline.disk import write_file
+from kagent_render.pipeline.inventory import open_view
+from kagent_render.pipeline.options import no_progress
 from kagent_render.pipeline.results import ProjectReport
 
 TARGETS = {
@@ -65,6 +67,16 @@ def command(path: Path, target: str | None, namespace: str | None) -> None:
     if survey := survey_directory(path, namespace):
         _print_survey(survey)
         _adopt(path, survey, target or _prompt_for_target(survey.target))
+    elif (
+        (path / ".git").exists()
+        and not target
+        and (config := open_view(CliOptions(path, offline=True), no_progress).propose_chart_config())
+    ):
+        check_not_deployed(path, [CONFIG_FILE])
+        write_file(path / CONFIG_FILE, config.encode(), project=path)
+        click.echo(
+            f"wrote {path / CONFIG_FILE}, which lists kagent's chart\nnext: kagent-render show", err=True
+        )
     else:
         _create_example(path, target, namespace or "agent-team")
 

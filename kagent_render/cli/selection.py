@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
+import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 import click
 
+from kagent_render.access.report import format_names
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
@@ -28,6 +31,8 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> AccessReport
         RenderError: An argument is neither an agent nor a directory, or the cluster cannot be read.
     """
     directories = [text for text in arguments if Path(text).is_dir()]
+    if options.reads_cluster:
+        Kubectl(options.context).log_in()
     try:
         with show_progress(options) as progress:
             if options.reads_cluster:
@@ -56,10 +61,28 @@ def print_projects(
             click.echo(style.bold(f"# {printable(project.title)}"), color=color)
         for line in lines(index, style):
             click.echo(line, color=color)
+    print_gaps(access, options)
+
+
+def print_gaps(access: AccessReport, options: CliOptions) -> None:
+    """Print what could not be read, each time with its remedy."""
     if access.unreviewed:
-        click.echo(style.bold("\nNot read, so agents or abilities may be missing"), color=color)
+        color = use_color(options.color_mode, sys.stdout)
+        click.echo(Style(color).bold("Not read, so agents or abilities may be missing"), color=color)
+        by_cause: dict[tuple[str, str], list[str]] = {}
         for file in access.unreviewed:
-            click.echo(printable(f"  {file['path']}: {file['reason']} [{file['code']}]"))
+            by_cause.setdefault((f"{file['reason']} [{file['code']}]", file["remedy"]), []).append(
+                file["path"]
+            )
+        width = max(shutil.get_terminal_size((200, 0)).columns, 40)
+        wrapper = textwrap.TextWrapper(width, "  ", "    ", break_long_words=False, break_on_hyphens=False)
+        for (cause, remedy), paths in by_cause.items():
+            names = ", ".join(paths) if options.verbose else format_names(paths)
+            click.echo(wrapper.fill(printable(f"{names}: {cause}")))
+            click.echo(wrapper.fill(printable(f"  hint: {remedy}")))
+        if config := access.projects[0].view.propose_chart_config():
+            click.echo("To read kagent's chart, put this in kagent-render.yaml at the top of the repository:")
+            click.echo(textwrap.indent(config, "  "))
     elif not any(project.agents for project in access.projects):
         advice = " in the cluster" if options.reads_cluster else "; run `kagent-render check -v` for details"
         click.echo(f"no agents found{advice}", err=True)

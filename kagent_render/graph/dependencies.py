@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kagent_render.access.entrances import list_entrances
+from kagent_render.access.checks import format_checks
+from kagent_render.access.entrances import list_bots, list_entrances
 from kagent_render.access.environments import Environment
 from kagent_render.access.powers import Account
 from kagent_render.access.profiles import ToolPower
@@ -242,11 +243,12 @@ class Tracer:
     ) -> None:
         """Add the ways from outside the cluster to some Services. Those without a guard give `risks`."""
         for namespace, name in services:
-            for way, _, guards, steps in list_entrances(environment, namespace, name):
+            ways = *list_entrances(environment, namespace, name), *list_bots(environment, namespace, name)
+            for way, _, restrictions, steps, guards in ways:
                 entrance = user.add("Entrance", way, namespace, "entrance", environment.name)
-                entrance.details.append(f"to {name}, {'guarded' if guards else 'no guard'}")
+                entrance.details.append(f"to {name}, {format_checks(guards)}")
                 entrance.risks.update(() if guards else risks)
-                for step in (*steps, *sorted((guard.step for guard in guards), key=str)):
+                for step in (*steps, *sorted((found.step for found in restrictions), key=str)):
                     if step.document:
                         self.add_object(entrance, step.document)
 

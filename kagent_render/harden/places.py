@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -18,7 +19,7 @@ from kagent_render.migrate.rewrite import format_document
 from kagent_render.sources.built import source_document
 from kagent_render.sources.checkout import CHART_FILE
 from kagent_render.sources.deployers import list_source_fields
-from kagent_render.sources.kinds import HelmSource, Source
+from kagent_render.sources.kinds import HelmSource, KustomizeSource, Source
 from kagent_render.sources.parsing import parse_values
 
 Fields = list[tuple[FieldPath, Any]]
@@ -29,12 +30,21 @@ class FixError(RenderError):
 
 
 class Edit(NamedTuple):
-    """A file of the repository, with the arguments of `splice.set_field` for it."""
+    """A file of the repository, with the arguments of `splice.set_field` for it.
+
+    `in_overlay` has the same effect on one overlay, for use if the file is a base outside the directory.
+    """
 
     path: str
     line: int
     field: FieldPath
     value: Any
+    in_overlay: Edit | None = None
+
+
+def is_encrypted(data: bytes) -> bool:
+    """Return whether SOPS, Ansible or age encrypted a file. SOPS also signs the fields that stay readable."""
+    return bool(re.search(rb"ENC\[AES256_GCM,|\$ANSIBLE_VAULT;|BEGIN AGE ENCRYPTED|\A\0GITCRYPT", data))
 
 
 def find_written(document: Document, source: Source | None) -> Document | None:
@@ -68,21 +78,24 @@ def edit_object(document: Document, source: Source, fields: Fields, anchor: Fiel
     written = find_written(document, source)
     if written and get_field(written.value, *anchor) != expected:
         raise FixError(f"a patch or a variable changes {step_at(document, *anchor)}")
-    if written or not isinstance(source, HelmSource):
-        yield from (edit_written(document, source, *field) for field in fields)
-        return
-    if deployer is None or deployer.ref.kind != "HelmRelease":
-        hint = "edit the template, or disable the object in the chart's values and commit a copy"
-        raise FixError("a chart generates it, and only Flux can patch a chart's output", hint)
     # If an upgrade of the chart reorders a list, the release must fail and not patch another item.
     operations = [{"op": "test", "path": _format_pointer(anchor), "value": expected}]
     for field, value in fields:
         operation = "replace" if isinstance(field[-1], int) else "add"
         operations.append({"op": operation, "path": _format_pointer(field), "value": value})
     patch = {
-        "target": {"kind": document.ref.kind, "name": document.ref.name},
+        "target": {"kind": document.ref.kind, "name": (written or document).ref.name},
         "patch": format_document(operations),
     }
+    if written or not isinstance(source, HelmSource):
+        overlay = None
+        if isinstance(source, KustomizeSource) and source.checkout.exists(source.candidate.plan.path):
+            overlay = Edit(source.candidate.plan.path, 1, ("patches", APPEND), patch)
+        yield from (edit_written(document, source, *field)._replace(in_overlay=overlay) for field in fields)
+        return
+    if deployer is None or deployer.ref.kind != "HelmRelease":
+        hint = "edit the template, or disable the object in the chart's values and commit a copy"
+        raise FixError("a chart generates it, and only Flux can patch a chart's output", hint)
     # Patches share the last post-renderer, because each one is another run of kustomize.
     last = max(len(source.release.post_renderers) - 1, 0)
     yield edit_written(
@@ -117,6 +130,7 @@ class ChartValues(NamedTuple):
         """Set a value where the release has the ones that take precedence, or raise `FixError`."""
         source, field = self.source, (*self.prefix, *field)
         files, deployer = [*self._list_defaults(), *source.release.values_files], source.definition
+        files = [file for file in files if not is_encrypted(source.checkout.peek(file))]
         if deployer and (not files or find_written(deployer, source.parent)):
             places = self._list_inline_places(deployer)
             used = [place for place in places if get_field(deployer.value, *place)]
@@ -124,7 +138,7 @@ class ChartValues(NamedTuple):
             if used or not files or deployer.ref.kind == "HelmRelease":
                 return edit_written(deployer, source.parent, (*(used or places)[0], *field), value)
         if not files:
-            raise FixError(f"{source.label} has no values file")
+            raise FixError(f"{source.label} has no values file that is not encrypted")
         return Edit(files[-1], 1, field, value)
 
     def _list_inline_places(self, deployer: Document) -> list[FieldPath]:

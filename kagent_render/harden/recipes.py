@@ -1,4 +1,4 @@
-"""The four fixes. Each looks at one environment, and proposes edits for whatever still needs them.
+"""The three fixes. Each looks at one environment, and proposes edits for whatever still needs them.
 
 A recipe does not know whether its edits work. They do if it no longer proposes them afterwards.
 """
@@ -13,12 +13,10 @@ from typing import Final, NamedTuple
 from kagent_render.access.catalog import KAGENT_TOOLS, load_catalog
 from kagent_render.access.environments import Environment
 from kagent_render.access.evaluation import Access
-from kagent_render.access.pods import Container, Pod
 from kagent_render.access.powers import Account, list_direct_powers
 from kagent_render.access.profiles import Profile
-from kagent_render.access.rbac import ANY, EVERYTHING
+from kagent_render.access.rbac import EVERYTHING
 from kagent_render.access.steps import Step, step_at
-from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.harden.places import (
     Edit,
@@ -39,8 +37,8 @@ from kagent_render.sources.routes import pod_template
 
 _ACTIONS: Final = (Ability.CHANGE_CLUSTER, Ability.RUN_CODE, Ability.WRITE, Ability.SEND_DATA)
 _DISABLE_BASH: Final = ("runtimeDefaults", "builtinTools", "disableBash")
-_READ_ONLY_HINT: Final = "in kagent's chart 0.7.23 or later, set `kagent-tools.rbac.readOnly: true`"
-_KAGENT_CHART: Final = re.compile(r"kagent-dev|chart\W+kagent")
+NAME_THE_AGENT: Final = "to fix what has no deployer, name its agent with `--agent`"
+READ_ONLY_HINT: Final = "in kagent's chart 0.7.23 or later, set `kagent-tools.rbac.readOnly: true`"
 _BEFORE_APPROVALS: Final = re.compile(r"/controller:v?0\.([0-6]\.\d+|7\.1?\d)\b")
 """Matches the image of a controller before 0.7.20, which has no `requireApproval`."""
 
@@ -76,10 +74,12 @@ def _refuse(reason: str) -> Iterator[Edit]:
 # read-only
 
 
-def list_tool_accounts(access: Access) -> list[Account]:
+def list_tool_accounts(access: Access, agents: Sequence[str]) -> list[Account]:
     """Return the accounts of the Kubernetes servers in the catalog. Of others, we cannot say what breaks."""
     accounts = {}
-    for server in (server for profile in access.profiles for server in profile.servers):
+    for server in (
+        server for profile in access.profiles if is_selected(profile, agents) for server in profile.servers
+    ):
         for program, account in server.programs:
             if load_catalog()[program.name].login_options:
                 accounts[account.name] = account
@@ -87,21 +87,26 @@ def list_tool_accounts(access: Access) -> list[Account]:
 
 
 def _propose_read_only(access: Access, request: Request) -> Iterator[Proposal]:
-    accounts = list_tool_accounts(access)
-    for account in accounts:
+    for account in list_tool_accounts(access, request.agents):
         strong, missing = [], set(request.edit_in)
         for bound in account.roles:
             role = get_field(bound.binding and bound.binding.value, "roleRef", "name")
             if bound.namespace in request.edit_in and role == "edit":
                 missing.discard(bound.namespace)
-            elif any(list_direct_powers(bound, EVERYTHING)):
+            elif not any(list_direct_powers(bound, EVERYTHING)):
+                continue
+            elif bound.binding and not (request.agents or access.environment.is_deployed(bound.binding)):
+                yield Proposal(
+                    step_at(bound.binding), _refuse("no deployer was found for it"), NAME_THE_AGENT
+                )
+            else:
                 strong.append(bound)
         bindings = list(dict.fromkeys(bound.binding for bound in strong if bound.binding))
         if assumption := next((bound.assumption for bound in strong if bound.assumption), ""):
-            yield Proposal(account.user, _refuse(assumption), _READ_ONLY_HINT)
+            yield Proposal(account.user, _refuse(assumption), READ_ONLY_HINT)
         elif bindings:
             is_chart = find_values(access.environment.sources[bindings[0]], KAGENT_TOOLS)
-            hint = _READ_ONLY_HINT if is_chart else "remove Secrets and write verbs from its roles"
+            hint = READ_ONLY_HINT if is_chart else "remove Secrets and write verbs from its roles"
             hint += ", and bind `edit` by hand" if request.edit_in else ""
             note = "Reading nodes and most custom resources needs an additional role."
             # Older charts have no `extraObjects`, and yet older ones no `rbac.readOnly`.
@@ -110,16 +115,6 @@ def _propose_read_only(access: Access, request: Request) -> Iterator[Proposal]:
                 yield Proposal(account.user, edits, hint, note)
         elif missing:
             yield Proposal(account.user, _refuse("`--edit-in` would grant it more"), "bind `edit` by hand")
-    # If Terraform or a script installs the chart, we see neither its agents nor its tool server.
-    for gap in (gap for profile in access.profiles for gap in profile.gaps):
-        if (
-            not accounts
-            and not access.installation.controllers
-            and gap.grants
-            and _KAGENT_CHART.search(repr(gap.content))
-        ):
-            target = Step("kagent's chart", place=SourcePosition(gap.path, gap.line, 1))
-            yield Proposal(target, _refuse(gap.message), _READ_ONLY_HINT)
 
 
 def _edit_bindings(
@@ -133,7 +128,12 @@ def _edit_bindings(
     for workload in environment.sources:
         pod = pod_template(workload).get("spec") or get_field(workload.value, *v0.DECLARATIVE, "deployment")
         used = workload.ref.namespace or namespace, get_field(pod, "serviceAccountName") or "default"
-        if pod and used == account.name and workload.ref != (account.user.document or workload).ref:
+        if (
+            pod
+            and used == account.name
+            and environment.is_deployed(workload)
+            and workload.ref != (account.user.document or workload).ref
+        ):
             raise FixError(f"{step_at(workload)} uses it too", "give the tool server an account of its own")
     for binding in bindings:
         source = environment.sources[binding]
@@ -169,58 +169,13 @@ def _edit_bindings(
             yield edit_written(binding, source, (), added)
 
 
-# unused-tools
-
-
-def _propose_unused_tools(access: Access, _request: Request) -> Iterator[Proposal]:
-    used: defaultdict[Document, set[str]] = defaultdict(set)
-    containers: dict[object, tuple[Pod, Container]] = {}
-    for tool in (tool for profile in access.profiles for tool in profile.tools if not tool.is_bypass):
-        for pod in tool.server.pods if tool.server else ():
-            containers |= {(pod.document, found.field): (pod, found) for found in pod.containers}
-            used[pod.document].add(tool.name)
-    for pod, container in containers.values():
-        program, names = container.program, used[pod.document]
-        if not program or program.name != KAGENT_TOOLS or ANY in names:
-            continue
-        kept, unused = list[str](), list[str]()
-        for toolset, groups in load_catalog()[KAGENT_TOOLS].toolsets.items():
-            if tools := tuple(name for group in groups for name in group.tools if program.tools[name]):
-                # A gateway adds a prefix to names, and a later release adds tools to a toolset.
-                is_used = any(name.endswith(tools) or name.startswith(f"{toolset}_") for name in names)
-                (kept if is_used else unused).append(toolset)
-        # An empty list would enable every toolset.
-        if kept and unused:
-            hint = f"start the server with `--tools={','.join(kept)}`"
-            note = f"Turns off {', '.join(unused)} on {pod.name}, also for clients that `show` does not list."
-            yield Proposal(
-                pod.step()._replace(text=pod.name), _edit_toolsets(pod, container, kept), hint, note
-            )
-
-
-def _edit_toolsets(pod: Pod, container: Container, kept: list[str]) -> Iterator[Edit]:
-    source, at = pod.environment.sources[pod.document], (*pod.at, *container.field, "args")
-    if not find_written(pod.document, source) and (values := find_values(source, KAGENT_TOOLS)):
-        yield values.edit(("tools", "enabledTools"), kept)
-        return
-    arguments, toolsets = get_list(container.spec, "args"), ",".join(kept)
-    if "-c" in get_list(container.spec, "command") + arguments:
-        raise FixError("a shell script starts it")
-    fields: Fields = []
-    for index, argument in enumerate(arguments):
-        if argument == "--tools":
-            fields.append(((*at, index + 1), toolsets))
-        elif str(argument).startswith("--tools="):
-            fields.append(((*at, index), f"--tools={toolsets}"))
-    fields = fields or extend_list(pod.document, at, [f"--tools={toolsets}"])
-    yield from edit_object(pod.document, source, fields, at)
-
-
 # no-shell
 
 
-def _propose_no_shell(access: Access, _request: Request) -> Iterator[Proposal]:
-    if any(map(_has_optional_shell, access.profiles)):
+def _propose_no_shell(access: Access, request: Request) -> Iterator[Proposal]:
+    if any(
+        _has_optional_shell(profile) and is_selected(profile, request.agents) for profile in access.profiles
+    ):
         target = Step("kagent's controller", next(iter(access.installation.controllers), None))
         hint = f"in kagent's chart, set `config.{'.'.join(_DISABLE_BASH)}: true`"
         note = "Skills can no longer run scripts. Conversations that are already open keep their shell."
@@ -255,8 +210,10 @@ def _edit_controllers(access: Access) -> Iterator[Edit]:
 
 
 def is_selected(profile: Profile, agents: Sequence[str]) -> bool:
-    """Return whether `--agent` names an agent, or was not given."""
-    return not agents or profile.name in agents or f"{profile.namespace}/{profile.name}" in agents
+    """Return whether `--agent` names an agent. The default is all that are deployed."""
+    if not agents:
+        return profile.environment.is_deployed(profile.document or next(iter(profile.documents), None))
+    return profile.name in agents or f"{profile.namespace}/{profile.name}" in agents
 
 
 def _propose_approvals(access: Access, request: Request) -> Iterator[Proposal]:
@@ -308,7 +265,6 @@ class Recipe(NamedTuple):
 
 RECIPES: Final[Mapping[str, Recipe]] = {
     "read-only": Recipe("Give Kubernetes tool servers a read-only role, without Secrets", _propose_read_only),
-    "unused-tools": Recipe("Turn off the toolsets that no agent uses", _propose_unused_tools),
     "no-shell": Recipe("Remove the shell from kagent's own runtime", _propose_no_shell),
     "approvals": Recipe("Require approval for tools that change, run, write or send", _propose_approvals),
 }

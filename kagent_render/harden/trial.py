@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
 import yaml
 
 from kagent_render.access.comparison import compare_access
-from kagent_render.access.evaluation import evaluate
+from kagent_render.access.evaluation import Access, evaluate
 from kagent_render.access.powers import Accounts
 from kagent_render.access.rbac import ANY, EVERYTHING
 from kagent_render.access.report import format_names, format_permissions, format_scope
@@ -21,8 +22,15 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.harden import effects
-from kagent_render.harden.places import Edit, FixError
-from kagent_render.harden.recipes import RECIPES, Proposal, Request, is_selected, list_tool_accounts
+from kagent_render.harden.places import Edit, FixError, is_encrypted
+from kagent_render.harden.recipes import (
+    NAME_THE_AGENT,
+    RECIPES,
+    Proposal,
+    Request,
+    is_selected,
+    list_tool_accounts,
+)
 from kagent_render.harden.splice import set_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.pipeline.cache import RenderCache, open_render_cache
@@ -35,7 +43,10 @@ from kagent_render.sources.git.repository import find_work_tree_root
 _SYSTEM_NAMESPACES: Final = ("kube-system", "kagent", "flux-system", "argocd")
 """They hold an administrator's account, even if the repository does not show it."""
 
-_NO_EFFECT: Final = FixError("the edit is ignored or overridden, so it lacks its effect")
+_NO_EFFECT: Final = FixError(
+    "the edit has no effect: the chart lacks the value, or it is overridden by Argo CD's `parameters`,"
+    " a later values file, or a kustomization's `patches` or `namespace`"
+)
 
 _Target = tuple[str, str, object]
 
@@ -67,12 +78,22 @@ class Version:
             for root in self.view.infer_roots()
             if root.config
         ]
-        self.access, self.has_projects = evaluate(self.view, compiled), bool(known)
+        self.access = evaluate(self.view, compiled)
+        self.has_projects = any(not (root.inferred or root.is_review_only) for root, _ in compiled)
         self.problems = {gap.message for gap in self.view.gaps}
         for _, preparation in compiled:
             for found in preparation.all_diagnostics:
                 if found.is_error or found.reason is Reason.REFUSED_BY_KAGENT:
                     self.problems.add(found.message)
+
+    @cached_property
+    def undeployed_files(self) -> set[str]:
+        """The files that only sources without a deployer read."""
+        undeployed, deployed = set[str](), set[str]()
+        for access in self.access:
+            for source in access.environment.stacks:
+                (undeployed if source in access.environment.undeployed else deployed).update(source.inputs)
+        return undeployed - deployed
 
     def read(self, path: Path) -> bytes:
         """Return a file as it was evaluated, so that a later change on disk is noticed and not lost."""
@@ -81,12 +102,19 @@ class Version:
     def apply(self, edits: Sequence[Edit]) -> dict[Path, bytes]:
         """Return the content of the files after some edits, or raise `FixError`."""
         contents: dict[Path, bytes] = {}
+        top = self.view.top.directory
+        edits = [
+            edit if (top / edit.path).is_relative_to(self.scope) else edit.in_overlay or edit
+            for edit in edits
+        ]
         # Environments repeat the edits of a shared file. Later documents go first, to keep lines valid.
-        for edit in sorted({repr(edit): edit for edit in edits}.values(), key=lambda edit: -edit.line):
-            path = self.view.top.directory / edit.path
+        for edit in sorted({repr(edit[:4]): edit for edit in edits}.values(), key=lambda edit: -edit.line):
+            path = top / edit.path
             if not path.is_relative_to(self.scope):
                 raise FixError(f"`{edit.path}` is outside this directory", "run the command further up")
             data = contents.get(path) or self.read(path)
+            if is_encrypted(data):
+                raise FixError(f"`{edit.path}` is encrypted")
             newline = "\r\n" if 2 * data.count(b"\r\n") > data.count(b"\n") else "\n"
             encoding = "utf-8-sig" if data.startswith(b"\xef\xbb\xbf") else "utf-8"
             try:
@@ -157,7 +185,7 @@ def list_fixes(base: Version, request: Request) -> list[Fix]:
 def suggest_fixes(options: RunOptions, repository: Path, agents: Collection[str]) -> Iterator[str]:
     """Yield a line for each fix that takes an ability from one of the `agents`, which are `NAMESPACE/NAME`.
 
-    This evaluates the working tree up to five times. Other inputs cannot be edited, and have no fixes.
+    This evaluates the working tree up to four times. Other inputs cannot be edited, and have no fixes.
     """
     if not agents or options.staged or options.revision or options.stdin is not None:
         return
@@ -181,6 +209,9 @@ def try_fix(base: Version, name: str, request: Request) -> Fix:
     for target, proposal in base.propose(name, request):
         try:
             edits = list(proposal.edits)
+            if not request.agents and base.undeployed_files.intersection(edit.path for edit in edits):
+                failures[target] = proposal, FixError("no deployer was found for its file", NAME_THE_AGENT)
+                continue
             base.apply(edits)
         except FixError as error:
             if target not in dict(candidates):
@@ -201,7 +232,7 @@ def try_fix(base: Version, name: str, request: Request) -> Fix:
         if not errors:
             fix.notes += sorted({proposal.note for proposal in chosen.values()})
             failures = {target: failure for target, failure in failures.items() if target not in chosen}
-            _record_effects(fix, base, head)
+            _record_effects(fix, base, head, request)
     fix.skipped = list(_explain(name, failures.values()))
     return fix
 
@@ -213,7 +244,7 @@ def _explain(name: str, failures: Iterable[tuple[Proposal, FixError]]) -> Iterat
         key = error.message, error.hint or proposal.hint, proposal.target.position
         groups.setdefault(key, set()).add(proposal.target.text)
     for (cause, hint, position), targets in groups.items():
-        message = f"`{name}` cannot fix {', '.join(sorted(targets))}: {cause}"
+        message = f"`{name}` cannot fix {format_names(sorted(targets))}: {cause}"
         yield Diagnostic(
             Reason.FIX_REFUSED, message, severity=Severity.WARNING, hint=hint, source=position, sensitive=True
         )
@@ -230,18 +261,22 @@ def _find_failures(
         return dict.fromkeys(chosen, FixError("the edit would change which agents are deployed where"))
     if unfixed := [target for target, _ in head.propose(name, request) if target in chosen]:
         return dict.fromkeys(unfixed, _NO_EFFECT)
-    for subject, error in _check_roles(base, head, request.edit_in if name == "read-only" else ()):
+    for subject, error in _check_roles(
+        base, head, request.agents, request.edit_in if name == "read-only" else ()
+    ):
         return dict.fromkeys([target for target in chosen if target[1] == subject] or chosen, error)
-    for error in _check_agents(base, head, name, request):
+    for error in _check_agents(base, head, request):
         return dict.fromkeys(chosen, error)
     return {}
 
 
-def _check_roles(base: Version, head: Version, edit_in: Sequence[str]) -> Iterator[tuple[str, FixError]]:
+def _check_roles(
+    base: Version, head: Version, agents: Sequence[str], edit_in: Sequence[str]
+) -> Iterator[tuple[str, FixError]]:
     """Yield each subject that gains anything, or that loses anything and is not a tool server."""
     labels = _list_built(base) & _list_built(head)
     for old, new in zip(base.access, head.access, strict=False):
-        accounts = list_tool_accounts(new)
+        accounts = list_tool_accounts(new, agents)
         before, after = effects.list_permissions(old, labels), effects.list_permissions(new, labels)
         for subject, namespace in sorted({*before, *after}):
             if before[subject, namespace] == after[subject, namespace]:
@@ -280,14 +315,10 @@ def _check_roles(base: Version, head: Version, edit_in: Sequence[str]) -> Iterat
         yield "", FixError(f"{binding} already exists", "rename it")
 
 
-def _check_agents(base: Version, head: Version, name: str, request: Request) -> Iterator[FixError]:
+def _check_agents(base: Version, head: Version, request: Request) -> Iterator[FixError]:
     for finding in compare_access(base.access, head.access).findings:
         yield FixError(f"the edit would fail `--fail-on risk`: {finding.message}")
-    # Environments can share the server's manifest, and agents can share a template.
-    if name == "unused-tools":
-        broken, _ = effects.compare_reach(*map(effects.list_working_tools, (base.access, head.access)))
-        for tool, agents in broken.items():
-            yield FixError(f"{agents[0]} would lose {tool}")
+    # Agents can share a template.
     earlier = dict(effects.list_agents(base.access))
     selected = [profile for profile in earlier.values() if is_selected(profile, request.agents)]
     for agent, profile in effects.list_agents(head.access) if request.agents else ():
@@ -314,8 +345,15 @@ def _count_bindings(version: Version, labels: Collection[str]) -> Counter[str]:
     return counts
 
 
-def _record_effects(fix: Fix, base: Version, head: Version) -> None:
-    fix.result, versions, labels = head, (base.access, head.access), _list_built(head)
+def _record_effects(fix: Fix, base: Version, head: Version, request: Request) -> None:
+    def keep_counted(access: Access) -> Access:
+        counted = [
+            found for found in access.profiles if is_selected(found, ()) or is_selected(found, request.agents)
+        ]
+        return replace(access, profiles=counted)
+
+    fix.result, labels = head, _list_built(head)
+    versions = [list(map(keep_counted, version.access)) for version in (base, head)]
     fix.removes, fix.narrows = effects.compare_abilities(*versions)
     fix.breaks, fix.limits = effects.compare_reach(*map(effects.list_working_tools, versions))
     fix.prune = sorted(_count_bindings(base, labels) - _count_bindings(head, labels))

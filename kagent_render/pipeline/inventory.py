@@ -5,6 +5,7 @@ Locks and `check` never use the inventory, so they do not depend on a download.
 
 from __future__ import annotations
 
+import json
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -13,12 +14,14 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import Final, TypeVar
 
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
 from kagent_render.manifests.objects import is_foreign_agent
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.pipeline.cache import RenderCache, cache_key, open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
@@ -36,10 +39,11 @@ from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inferred import CompiledObjects, InferredProject, infer_projects, list_used
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import Gap, HelmSource, Source
+from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap, HelmSource, Source
 from kagent_render.sources.readers import WorkTree
-from kagent_render.sources.references import is_agent, list_references
+from kagent_render.sources.references import is_agent, is_installation, list_references
 from kagent_render.sources.releases import Release, RemoteChart, read_listed
+from kagent_render.sources.routes import pod_template
 
 _Options = TypeVar("_Options", bound=RunOptions)
 
@@ -204,6 +208,43 @@ class RepositoryView:
     def gaps(self) -> list[Gap]:
         """The inventory's gaps that the user has not excluded."""
         return [gap for gap in self.inventory.gaps if not self.is_excluded(gap.path)]
+
+    @cached_property
+    def relevant_gaps(self) -> list[Gap]:
+        """The first gap of each file that may hide agents or abilities, and does not only mention kagent."""
+        gaps: dict[str, Gap] = {}
+        has_controller = any(map(pod_template, filter(is_installation, self.inventory.objects)))
+        # The failure of a whole build says more than one of its unread parts.
+        for gap in sorted(self.gaps, key=lambda gap: gap.reason is Reason.BUILD_UNSUPPORTED):
+            if gap.grants and gap.listing and has_controller:
+                remedy = (
+                    f"if it installs the kagent that was read, add `!{gap.path}` to `spec.sources`"
+                    " in kagent-render.yaml; otherwise use `--cluster`"
+                )
+                gaps.setdefault(gap.path, replace(gap, remedy=remedy, listing=None))
+            elif gap.grants:
+                gaps.setdefault(gap.path, gap)
+        for plugin in self.inventory.graph.find("AgentPlugin", None, "*"):
+            if not self.inventory.graph.find("PlatformAgent", plugin.ref.namespace, "*"):
+                message = "this AgentPlugin extends a PlatformAgent that is not in the repository"
+                gaps[plugin.path] = Gap(
+                    plugin.path, Reason.SOURCE_SKIPPED, message, USE_THE_CLUSTER, frozenset(), None
+                )
+        return list(gaps.values())
+
+    def propose_chart_config(self) -> str:
+        """Return a `kagent-render.yaml` that builds kagent's chart, or "" unless only a gap installs it."""
+        listings = [gap.listing for gap in self.relevant_gaps if gap.listing]
+        if not listings:
+            return ""
+        listing = max(listings, key=len)
+        lines = [f"apiVersion: {CONFIG_API_VERSION}", f"kind: {CONFIG_KIND}", "spec:"]
+        lines += [
+            "  entrypoints:",
+            "  - helm:  # Match your installation. Put `--set` values in a values file.",
+        ]
+        lines += (f"      {key}: {json.dumps(value)}" for key, value in listing.items())
+        return "\n".join(lines) + "\n"
 
     @cached_property
     def project_documents(self) -> list[Document]:

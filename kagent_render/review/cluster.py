@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from kagent_render.access.comparison import compare_access
 from kagent_render.access.evaluation import Access, evaluate
@@ -18,7 +19,17 @@ from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.diff import load_version
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, Unreviewed
 from kagent_render.review.topics import Effect
-from kagent_render.sources.cluster import CUSTOM_GROUPS, Kubectl
+from kagent_render.sources.cluster import CUSTOM_GROUPS, Cluster, Kubectl, complete_from_cluster
+
+_DRIFT_WORDS: Final = {
+    " now ": " ",
+    "(before: ": "(in Git: ",
+    "used it before": "uses it in Git",
+    "changed or lost": "differs from Git in",
+    "changed or was removed": "differs from Git",
+    " changed)": " differs from Git)",
+    "a new value": "another value",
+}
 
 
 def diff_cluster(
@@ -44,21 +55,37 @@ def diff_cluster(
     base, kubectl = _choose_environment(side.access, environment), Kubectl(context)
     progress("Reading the cluster")
     cluster = kubectl.remove_defaults(kubectl.read(options.jobs), base.environment.graph)
+    expected = {}
+    for written, completed in complete_from_cluster(base.environment.sources, cluster):
+        document = completed or written
+        if written not in base.environment.assumed:
+            expected[document.ref] = document
+        elif completed:  # Somebody has applied it by hand.
+            expected.setdefault(document.ref, document)
     # A policy of a kind that we do not list would seem to have been removed.
-    policies = [found for found in base.environment.sources if found.ref.kind.endswith("Policy")]
-    unlisted = [policy for policy in policies if policy.ref.group not in CUSTOM_GROUPS]
+    unlisted = [
+        found
+        for ref, found in expected.items()
+        if ref.kind.endswith("Policy") and ref.group not in CUSTOM_GROUPS
+    ]
     view = open_view(
         select_cluster(options, replace(cluster, objects=[*cluster.objects, *unlisted])), progress
     )
     # Pins are never deployed, so those in Git describe the cluster's servers too.
     pins = {name: pin for profile in base.profiles for name, pin in profile.project.pins.items()}
     (head,) = evaluate(view, [], pins)
+    (base,) = evaluate(
+        open_view(select_cluster(options, Cluster(list(expected.values()), ())), progress), [], pins
+    )
     comparison = compare_access([base], [head])
-
     known = {(profile.namespace, profile.name) for profile in base.profiles}
     agents, subjects = [profile for profile in head.profiles if profile.document], []
     for agent in agents:
-        gains = tuple(change for change in compare_abilities([agent], comparison) if change.widens)
+        gains = tuple(
+            replace(change, name=_reword(change.name))
+            for change in compare_abilities([agent], comparison)
+            if change.widens
+        )
         kind = ChangeKind.CHANGED if (agent.namespace, agent.name) in known else ChangeKind.ADDED
         if kind is ChangeKind.ADDED:
             gains += (Change(topics.ENTRY_POINT, "", "outside Git", kind, Effect.WIDENS),)
@@ -71,15 +98,23 @@ def diff_cluster(
             SideErrors(side.ref, project.root, [found for found in project.diagnostics if found.is_error])
         )
     return Review(
-        side.ref,
+        replace(side.ref, name=f"Git ({side.ref.name})"),
         ref,
         tuple(subjects),
         {SubjectType.AGENT: len(agents) - len(subjects)},
         tuple(group for group in errors if group.errors),
         unreviewed=tuple(Unreviewed(gap.path, gap.reason, gap.message, gap.remedy) for gap in view.gaps),
         unread=len({gap.path for gap in side.view.gaps}),
-        findings=tuple(comparison.findings),
+        findings=tuple(replace(found, message=_reword(found.message)) for found in comparison.findings),
+        is_drift=True,
     )
+
+
+def _reword(text: str) -> str:
+    """Turn a sentence about an edit into one about drift. Git is not earlier than the cluster."""
+    for edit, drift in _DRIFT_WORDS.items():
+        text = text.replace(edit, drift)
+    return text
 
 
 def _choose_environment(accesses: Sequence[Access], name: str | None) -> Access:

@@ -36,8 +36,12 @@ show:
             items: {type: object, required: [agent, harness]}
           entrances:
             type: array
-            description: The ways from outside the cluster to kagent, an agent or a tool server. Guards are not evaluated.
-            items: {type: object, required: [service, way, guards, via]}
+            description: The ways from outside the cluster to kagent, an agent or a tool server. `guards` names the logins, address lists and mutual TLS that were found.
+            items: {type: object, required: [service, way, guards, deployed, via]}
+          ignoredValues:
+            type: array
+            description: The Helm values that look like switches for bundled agents, but that kagent's chart ignores.
+            items: {type: object, required: [path, value]}
     agents:
       type: array
       items:
@@ -52,6 +56,8 @@ show:
           environment: {type: string, description: "The environments that this entry is about. Empty if there is only one."}
           labels: {type: object, additionalProperties: {type: string}}
           valid: {type: boolean, description: Whether it compiles. Its abilities are listed either way.}
+          deployed: {type: boolean, description: "False if Flux or Argo CD deploys kagent or agents, but not this one."}
+          disabledTools: {type: array, description: The tools that it lists and its server turns off.}
           deadEnds:
             <<: &strings {type: array, items: {type: string}}
             description: The Services on the way to its MCP servers whose workloads are not in the repository.

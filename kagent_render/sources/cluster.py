@@ -5,12 +5,14 @@ The result looks as Git would: without status, and without the objects that cont
 
 from __future__ import annotations
 
+import glob
 import json
 import re
 import subprocess
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from functools import cache
 from typing import Any, Final
 
@@ -51,6 +53,14 @@ _ALWAYS_PRESENT: Final = (
 )
 _IGNORED_KINDS: Final = ("Secret", "Event", "Endpoints", "EndpointSlice")
 _PUBLIC_RESOURCE: Final = re.compile(r"selfsubject\w*reviews|clustertrustbundles")
+_FILLED_FIELDS: Final = (
+    ("metadata", "namespace"),
+    ("spec", "ingressClassName"),
+    ("spec", "loadBalancerClass"),
+)
+"""What a deployer or an admission controller sets if the manifest does not."""
+_VARIABLE: Final = re.compile(r"\$\{[^{}]*\}|<path:[^<>]*>")
+"""Matches a variable of Flux, or a placeholder of Argo CD's Vault plugin."""
 _TIMEOUT_SECONDS: Final = 120
 
 
@@ -128,6 +138,13 @@ class Kubectl:
     def __init__(self, context: str | None) -> None:
         self._command = ["kubectl", *([] if context is None else [f"--context={context}"])]
         self._unread: set[str] = set()
+
+    def log_in(self) -> None:
+        """Let the context's login plugin, if it has one, prompt the user and wait for as long as it takes."""
+        if self._run("config", "view", "--minify", "--output=jsonpath={.users[0].user.exec.command}").stdout:
+            command = [*self._command, "get", "--raw=/api"]
+            if subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode:  # noqa: S603
+                raise _describe_failure("kubectl could not log in")
 
     def read(self, jobs: int) -> Cluster:
         """Return the objects that can affect agents, with up to `jobs` requests at a time."""
@@ -294,3 +311,33 @@ def _without_defaults(live: Any, written: object, schema: object) -> Any:
         if key in as_mapping(written) or rest != _without_defaults(get_field(field, "default"), None, field):
             kept[key] = rest
     return kept
+
+
+def complete_from_cluster(
+    written: Iterable[Document], cluster: Cluster
+) -> Iterator[tuple[Document, Document | None]]:
+    """Yield each object in Git, with what it became in the cluster if nobody edited it there, or None."""
+    graph = ObjectGraph(cluster.objects)
+    for document in written:
+        ref, completed = document.ref, None
+        for twin in graph.find(ref.kind, ref.namespace, "*" if "${" in str(ref.name) else str(ref.name)):
+            is_same = (twin.ref.kind, twin.ref.name) == (ref.kind, _fill(ref.name, twin.ref.name))
+            if is_same and completed is None:
+                completed = replace(document, value=_fill(document.value, twin.value))
+        yield document, completed
+
+
+def _fill(written: Any, live: Any) -> Any:
+    """Return a value from Git, with the cluster's values for its variables and for `_FILLED_FIELDS`."""
+    if isinstance(written, dict):
+        filled = {key: _fill(value, get_field(live, key)) for key, value in written.items()}
+        for parent, key in _FILLED_FIELDS:
+            if isinstance(filled.get(parent), dict) and (value := get_field(live, parent, key)):
+                filled[parent].setdefault(key, value)
+        return filled
+    if isinstance(written, list):
+        return [_fill(item, get_field(live, index)) for index, item in enumerate(written)]
+    if isinstance(written, str) and _VARIABLE.search(written) and live is not None:
+        pattern = "*".join(map(glob.escape, _VARIABLE.split(written)))
+        return live if fnmatchcase(str(live), pattern) else written
+    return written

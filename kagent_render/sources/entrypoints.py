@@ -294,7 +294,7 @@ class Finder:
         directories = {parent or "." for path in used for parent in parent_paths(path)}
         for path in paths:
             for document in self.checkout.documents(path):
-                if document.ref.kind != "ApplicationSet" or not _may_deploy(document, directories):
+                if document.ref.kind != "ApplicationSet" or not may_deploy(document, directories):
                     continue
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
@@ -305,7 +305,8 @@ class Finder:
                 )
 
 
-def _may_deploy(application_set: Document, directories: set[str]) -> bool:
+def may_deploy(application_set: Document, directories: set[str]) -> bool:
+    """Return whether a `path` in an object, which may have placeholders, matches one of `directories`."""
     for field, text in walk_fields(application_set.value):
         # A path that is only a placeholder would match everything. The generator has the real pattern.
         if field[-1] == "path" and not re.fullmatch(r"{{[^{}]*}}", text):

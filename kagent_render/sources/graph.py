@@ -13,12 +13,13 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.sources.references import (
     ANY,
     Reference,
     is_agent,
+    is_installation,
     list_mentions,
     list_provided,
     list_references,
@@ -29,8 +30,10 @@ from kagent_render.sources.routes import (
     Route,
     Routes,
     describe_pods,
+    find_addresses,
     is_proxy,
     list_addresses,
+    list_programs,
     matches_selector,
     may_be_same,
     pod_template,
@@ -191,9 +194,22 @@ class ObjectGraph:
                     references += read_service_url(url, document.ref.namespace)
             if alias := get_field(document.value, "spec", "externalName"):
                 references += read_service_url(str(alias), document.ref.namespace)
+            if document.ref.kind == "Service":
+                references += self._list_selected_components(document)
             for reference in references:
                 index[reference.kind, reference.name].append((reference.namespace, document))
         return index
+
+    def _list_selected_components(self, service: Document) -> Iterator[Reference]:
+        """Yield the Services of kagent's chart whose Pods a Service selects, if Git lacks those Pods."""
+        selector = as_mapping(get_field(service.value, "spec", "selector"))
+        labels = {key.removeprefix("app.kubernetes.io/"): value for key, value in selector.items()}
+        chart = labels.get("name") or labels.get("instance") or labels.get("part-of")
+        if chart not in ("kagent", "kagent-tools") or self.routes.trace_server(service).accounts_by_workload:
+            return
+        for part in ("ui", "controller") if chart == "kagent" else ("tools",):
+            if labels.get("component", part) == part:
+                yield Reference("Service", service.ref.namespace, f"kagent-{part}")
 
     def list_chart_services(self) -> list[NamespacedName]:
         """Return the Services of kagent's chart that Git defines or names, even if no chart was built."""
@@ -214,6 +230,9 @@ class ObjectGraph:
             # A second Service can select the same Pods.
             for workload, _ in self.routes.trace_server(service).accounts_by_workload[:1]:
                 nearest += self.list_services(workload)
+        # kagent creates the Service and the Pods of an agent.
+        for agent in filter(is_agent, self.find(ANY, namespace, name)):
+            nearest += self.list_services(agent)
         chains: list[tuple[Document, ...]] = [(document,) for document in dict.fromkeys(nearest)]
         seen = set(nearest)
         for chain in chains:
@@ -226,19 +245,60 @@ class ObjectGraph:
                     seen.add(caller)
                     chains.append((*chain, caller))
 
-    def list_services(self, workload: Document) -> Iterator[Document]:
-        """Yield the Services that select the Pods of a workload or an agent."""
-        pod = describe_pods(workload)
-        for service in self.routes.find(workload.ref.namespace or "", "Service") if pod else ():
-            selector = get_field(service.value, "spec", "selector")
-            if selector and matches_selector({"matchLabels": selector}, pod):
-                yield service
+    def list_services(self, workload: Document) -> list[Document]:
+        """Return the Services that select the Pods of a workload or an agent."""
+        pod, services = describe_pods(workload), []
+        for label in as_mapping(get_field(pod, "metadata", "labels")).items():
+            for service in self.routes.find(workload.ref.namespace or "", "selector", *label):
+                if matches_selector({"matchLabels": service.value["spec"]["selector"]}, pod):
+                    services.append(service)
+        return list(dict.fromkeys(services))
+
+    def list_callees(self, document: Document) -> set[NamespacedName]:
+        """Return the agents, or kagent's API, whose address a workload or release has, as a chat bot does."""
+        urls = [
+            url
+            for text in walk_strings(get_field(document.value, "spec", "values"))
+            for url in find_addresses(text)
+        ]
+        # kagent's own parts call each other, and a proxy has entrances of its own.
+        programs = list_programs(document)
+        chart = get_field(document.value, "metadata", "labels", "app.kubernetes.io/name")
+        is_own = chart == "kagent" or "kagent/ui" in programs
+        if programs and not (is_own or is_installation(document) or is_proxy(document)):
+            urls += (url for part in self.routes.list_configuration(document) for url in list_addresses(part))
+        callees = set()
+        for url in urls:
+            if match := re.search(r"/api/a2a/([\w-]+)/([\w-]+)", url):
+                callees.add((match[1], match[2]))
+                continue
+            for _, namespace, name, *_ in read_service_url(url, document.ref.namespace):
+                if name.endswith("kagent-controller") or self.find("Agent", namespace, name):
+                    callees.add((namespace or "", name))
+        return callees
+
+    @cached_property
+    def callers(self) -> dict[NamespacedName, list[Document]]:
+        """The inverse of `list_callees`."""
+        callers: dict[NamespacedName, list[Document]] = {}
+        for document in self.objects:
+            for callee in self.list_callees(document):
+                callers.setdefault(callee, []).append(document)
+        return callers
+
+    def list_policies(self, document: Document) -> list[Document]:
+        """Return the gateway and mesh policies that are attached to an object."""
+        return self.routes.list_policies(document, document.ref.namespace or "")
 
     def list_guards(self, document: Document) -> list[Document]:
         """Return the policies and middleware that act on the requests that pass through an object."""
         guards = []
         for hop in (document, *self.routes.list_gateways(document)):
-            guards += self.routes.list_policies(hop, hop.ref.namespace or "")
+            guards += self.list_policies(hop)
+        return guards + self.list_middleware(document)
+
+    def list_middleware(self, document: Document) -> list[Document]:
+        """Return the objects that a route's filters and annotations name."""
         # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
         annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
         for middleware in self.routes.find("", "Middleware"):
@@ -251,14 +311,23 @@ class ObjectGraph:
                     namespace = reference.get("namespace") or user.ref.namespace
                     found = self.find(str(reference.get("kind") or "Middleware"), namespace, name)
                     users += [guard for guard in found if guard not in users]
-        return guards + users[1:]
+        return users[1:]
+
+    def list_in_front(self, namespace: str, name: str) -> Iterator[Document]:
+        """Yield every object that decides who reaches a Service, which need not be in the graph."""
+        for *_, hop in self.list_ways_in(namespace, name):
+            for part in (*self.routes.list_configuration(hop), *self.routes.list_gateways(hop)):
+                yield from (part, *self.list_guards(part))
+            # A chart or an overlay may create the Gateway, so a missing one must be searched for.
+            for parent in get_list(hop.value, "spec", "parentRefs"):
+                home = get_field(parent, "namespace") or hop.ref.namespace
+                self.resolve(Reference("Gateway", home and str(home), str(get_field(parent, "name"))))
 
     def list_attached(self, document: Document) -> Iterator[Document]:
         """Yield the ways in to a Service, a server or an agent, and the policies for its Pods."""
         namespace, pod = document.ref.namespace or "", describe_pods(document)
         if document.ref.kind in ("Service", "MCPServer") or (pod and is_agent(document)):
-            for chain in self.list_ways_in(namespace, document.ref.name or ""):
-                yield from (chain[-1], *self.list_guards(chain[-1]))
+            yield from self.list_in_front(namespace, document.ref.name or "")
         if pod:
             yield from self.routes.list_policies(document, namespace)
         for policy in self.routes.find(namespace, "network policy") if pod else ():

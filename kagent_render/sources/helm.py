@@ -81,6 +81,7 @@ class ChartBuild:
         inputs: Collects the repository paths of the files that are read, even if the build then fails.
         missing: Collects the entries of `dependencies` that could not be downloaded, each with its error.
             The rest of the chart is built without them.
+        files: Collects what Helm is given.
     """
 
     checkout: Checkout
@@ -90,7 +91,7 @@ class ChartBuild:
     fetch: FetchChart | None = None
     inputs: set[str] = field(default_factory=set)
     missing: list[tuple[Mapping[str, Any], Diagnostic]] = field(default_factory=list)
-    _files: dict[str, bytes] = field(default_factory=dict)
+    files: dict[str, bytes] = field(default_factory=dict)
     _sources: dict[str, str] = field(default_factory=dict)
     """Maps Helm's name for each file, such as `agents/templates/a.yaml`, to its repository path."""
     _chart_count: int = 0
@@ -103,7 +104,7 @@ class ChartBuild:
     def secret_digests(self) -> dict[str, str]:
         """A digest of each Secret's values, by name. This runs Helm again, since they are never cached."""
         digests = {}
-        for text in run_builder("helm", self._arguments, self._files, self.release.position, self._explain):
+        for text in run_builder("helm", self._arguments, self.files, self.release.position, self._explain):
             with suppress(yaml.YAMLError):
                 value = yaml.load(text, yaml.CBaseLoader) if "Secret" in text else None  # noqa: S506 (only strings)
                 if get_field(value, "kind") == "Secret":
@@ -134,7 +135,7 @@ class ChartBuild:
         try:
             if isinstance(release.chart, RemoteChart):
                 name, target = release.chart.name, "chart.tgz"
-                self._files[target] = self._download(release.chart, release.position)
+                self.files[target] = self._download(release.chart, release.position)
             else:
                 chart = self._read_chart(release.chart, release.position)
                 name, target = str(chart.value.get("name")), "chart"
@@ -143,14 +144,12 @@ class ChartBuild:
                 raise _error(
                     release.position,
                     release.problem,
-                    "keep all values inline, or in files in this repository",
+                    "keep all values inline, or in plain files in this repository, or use `--cluster`",
                 )
             if release.replaces_defaults:
-                self._files["chart/values.yaml"] = b""
+                self.files["chart/values.yaml"] = b""
             for index, values in enumerate(release.values):
-                self._files[f"values-{index}.yaml"] = (
-                    self._read(values) if isinstance(values, str) else values
-                )
+                self.files[f"values-{index}.yaml"] = self._read(values) if isinstance(values, str) else values
                 arguments.append(f"--values={COPY}/values-{index}.yaml")
         except ReadError as error:
             raise _error(release.position, error.message, "make the file readable") from None
@@ -166,7 +165,7 @@ class ChartBuild:
             raise _error(
                 position,
                 message,
-                error.hint or "check the chart's address and version",
+                (error.hint or "check the chart's address and version") + ", or use `--cluster`",
                 Reason.ARTIFACT_FETCH_FAILED,
             ) from None
 
@@ -213,7 +212,7 @@ class ChartBuild:
             elif repository and not packaged:
                 self._add_remote(directory, dependency, f"{target}/charts/remote-{index}", position)
         for relative, path in files.items():
-            self._files[f"{target}/{relative}"] = self._read(path)
+            self.files[f"{target}/{relative}"] = self._read(path)
             self._sources[f"{name}/{relative}"] = path
 
     def _add_remote(
@@ -231,16 +230,16 @@ class ChartBuild:
                 if get_field(locked, "name") == name and not chart.is_pinned:
                     chart = replace(chart, version=str(get_field(locked, "version")))
         try:
-            self._files[f"{target}.tgz"] = self._download(chart, position)
+            self.files[f"{target}.tgz"] = self._download(chart, position)
         except BuildError as error:
             self.missing.append(({**dependency, "version": chart.version}, error.diagnostics[0]))
             # An empty chart takes its place, so that the parent's own agents are still built.
             empty = {"apiVersion": "v2", "name": name, "version": "0.0.0"}
-            self._files[f"{target}/{CHART_FILE}"] = json.dumps(empty).encode()
+            self.files[f"{target}/{CHART_FILE}"] = json.dumps(empty).encode()
 
     def _render(self, arguments: list[str]) -> list[Document]:
         position = self.release.position
-        command = "helm", arguments, self._files, position
+        command = "helm", arguments, self.files, position
         texts = cache_build(self.checkout.builds, *command, lambda: run_builder(*command, self._explain))
         for edits in self.release.post_renderers:
             texts = self._post_render(texts, edits)
@@ -280,7 +279,7 @@ class ChartBuild:
     def _find_literal(self, detail: str) -> str:
         """Return the string, as passed to `required` or `printf`, from which a template made a message."""
         found = []
-        for name, content in self._files.items():
+        for name, content in self.files.items():
             text = content if "/templates/" in name else b""
             if name.endswith(".tgz"):
                 with suppress(zlib.error):

@@ -25,6 +25,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.checkout import CHART_FILE, Checkout
+from kagent_render.sources.deployment import Deployment
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.helm import FetchChart
@@ -312,9 +313,16 @@ class Inventory:
         needs = self._needs = self._find_needs()
         # If only one version built a source, its objects would seem to be added or removed.
         theirs = {source.label: source for source in other.sources if source.is_tried} if other else {}
-        chosen = []
+        chosen, deployment = [], Deployment([*self.sources, *self._releases])
+        has_application_set = any(found.ref.kind == "ApplicationSet" for found in deployment.generators)
         for source in (*self.sources, *self._releases):
             twin = theirs.get(source.label)
+            # Vendored overlays of other software have many roles, and can take minutes to build.
+            is_idle = not (twin or source.matters or has_application_set) and deployment.lacks_deployer(
+                source
+            )
+            if is_idle and not source.is_related(needs):
+                continue
             if source.matters or (twin and twin.matters) or source.is_needed(needs):
                 # Whatever deploys a source can also patch it.
                 for outer in source.chain:
@@ -343,6 +351,8 @@ class Inventory:
             if source.matters:
                 start += source.settings
         self._reached = set(graph.follow(start))
+        for service in graph.list_chart_services():
+            self._reached.update(graph.list_in_front(*service))
         names = {name for _, name in graph.dead_ends}
         for reference in graph.missing:
             # A generator or a name prefix may produce these under a name that no manifest has.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from itertools import pairwise
@@ -48,13 +48,13 @@ from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart
 from kagent_render.sources.routes import PROXY
 from kagent_render.sources.secrets import without_comments
 from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
+from kagent_render.sources.switches import list_ignored_switches
 from kagent_render.sources.units import (
     CREDENTIAL_KEY,
     digest_units,
     keep_items,
     normalize,
     read_set_flag,
-    read_switches,
     split_values,
     without_tuning,
 )
@@ -90,7 +90,7 @@ _ROLES: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
 _VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
 _CLUSTER_STATE: Final = re.compile(rb"\blookup\b|\.Capabilities|\.Release\.(Is|Revision)")
-_READ_THE_DIFF: Final = "read the diff, and check what it does to agents"
+USE_THE_CLUSTER: Final = "to see what it deploys, run `kagent-render show --cluster`"
 
 
 @dataclass(frozen=True)
@@ -109,6 +109,7 @@ class Gap:
         source: The source that has the gap, or None for a file that no source reads.
         line: The line of `path` at which it starts.
         agent: `NAMESPACE/NAME`, if the gap is the stale or edited output of one agent.
+        listing: If it installs kagent's chart, the entry of `spec.entrypoints` that builds that chart.
     """
 
     path: str
@@ -122,6 +123,7 @@ class Gap:
     source: Source | None = field(default=None, repr=False, compare=False)
     line: int = 1
     agent: str = ""
+    listing: Mapping[str, object] | None = field(default=None, compare=False)
 
 
 @dataclass
@@ -282,6 +284,14 @@ class Source:
         """Return whether the source may define an agent, or something that an agent refers to."""
         return not needs.reached.isdisjoint(self.objects)
 
+    def is_related(self, needs: Needs) -> bool:
+        """Return whether the source mentions kagent, or has or names something on an agent's path."""
+        # Every operator adds rules to the built-in roles.
+        if any(found in needs.reached and found.ref.kind != "ClusterRole" for found in self.objects):
+            return True
+        texts = [self.identity[1].encode(errors="replace"), *self._read_inputs()]
+        return any(mentions_kagent(text) or _split_names(text) & needs.targets for text in texts)
+
     def may_affect(self, _needs: Needs, /) -> bool:
         """Return whether only a build can tell if the source has a role or a route on an agent's path."""
         return False
@@ -338,7 +348,7 @@ class Source:
                 self.path,
                 error.reason,
                 error.message,
-                error.hint or _READ_THE_DIFF,
+                error.hint or USE_THE_CLUSTER,
                 frozenset(files),
                 content,
                 grants=digest_units(units),
@@ -670,7 +680,10 @@ class KustomizeSource(Source):
         )
         content = [self._options, [source.value.get("spec") for source in sources]]
         if self._is_foreign or not self.checkout.files(posixpath.dirname(self.candidate.plan.path)):
-            error = "this deploys a path that is not in this repository", "review the repository that has it"
+            error = (
+                "this deploys a path that is not in this repository",
+                "run the command there, or use `--cluster`",
+            )
             urls = [get_field(source.value, "spec", "url") for source in sources]
             address = repr([self._options.get("path"), self._options.get("repoURL"), urls])
             is_related = _names_agents(address) or _AGENT_VALUES.search(repr(content))
@@ -709,7 +722,7 @@ class KustomizeSource(Source):
                     self.overrides |= dict.fromkeys(digest_units(as_list(patches)), "a kustomize patch")
             if edits:
                 self._add_gap(
-                    ("kustomize's edits to the objects of `helmCharts` are not built", _READ_THE_DIFF),
+                    ("kustomize's edits to the objects of `helmCharts` are not built", USE_THE_CLUSTER),
                     edits,
                     inputs,
                     units,
@@ -859,10 +872,8 @@ class HelmSource(Source):
         )
 
     def list_ignored_switches(self) -> list[str]:
-        """Return the values that should turn off an agent of kagent's chart, but that it ignores."""
-        agents = {document.ref.name for document in self.objects if is_agent(document)}
-        states = read_switches(self.layers)
-        return [name for name, state in states.items() if state is False and name.split(".")[-2] in agents]
+        """Return the values that look like switches for kagent's bundled agents, and have no effect."""
+        return list_ignored_switches(self._build.files, self.layers) if self.is_built and self.matters else []
 
     def list_claimed(self) -> set[str]:
         """Return the files that Helm uses. A chart's directory may also hold manifests and other values."""
@@ -908,7 +919,7 @@ class HelmSource(Source):
             return True
         if isinstance(self.release.chart, RemoteChart):
             is_listed = self.definition is None
-            return is_listed or self._deploys_agents or bool(self._list_routed_services(needs))
+            return is_listed or self.deploys_agents or bool(self._list_routed_services(needs))
         return self._mentions_kagent or self._hides_target(needs.targets)
 
     @cached_property
@@ -961,7 +972,7 @@ class HelmSource(Source):
         )
 
     @cached_property
-    def _deploys_agents(self) -> bool:
+    def deploys_agents(self) -> bool:
         """Whether the chart's name, values or templates show that it installs kagent or defines agents."""
         release = self.release
         if is_kagent_chart(release.chart_name) or _AGENT_VALUES.search(repr([self._values, release.flags])):
@@ -985,7 +996,7 @@ class HelmSource(Source):
         """See `Source`. A release that only mentions kagent, or shares a namespace, grants nothing."""
         names = [self.release.chart_name, *(dependency.get("name") for dependency, _ in self._build.missing)]
         if (
-            self._deploys_agents
+            self.deploys_agents
             or self._hides_target(needs.targets)
             or not needs.reached.isdisjoint(self.objects)
             or any(_names_agents(str(name)) for name in names)
@@ -1017,7 +1028,7 @@ class HelmSource(Source):
             secrets = [(copy.value, self.context.owners[copy][0].digest_secret(copy)) for copy in copies]
             error = (
                 "this release takes values from a Secret, or from outside Git",
-                "keep only credentials there",
+                "keep only credentials there, or use `--cluster`",
             )
             # A value that can only be a credential may be rotated.
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
@@ -1108,14 +1119,14 @@ class HelmSource(Source):
                             self._values if _CLUSTER_STATE.search(text) else None,
                         ]
                     )
-            self._add_gap((message, _READ_THE_DIFF), everything, inputs, units)
+            self._add_gap((message, USE_THE_CLUSTER), everything, inputs, units)
         # Many remote charts run values as templates.
         strings = [*walk_strings(self._values), *self.release.flags]
         if code := [
             text for text in strings if re.search(r"(?s)\{\{.*\b(if|with|range|lookup|ternary)\b", text)
         ]:
             self._add_gap(
-                ("a value is a template that may depend on the cluster", _READ_THE_DIFF), code, inputs, code
+                ("a value is a template that may depend on the cluster", USE_THE_CLUSTER), code, inputs, code
             )
         # We cannot check the templates in an archive, or tell whether the deployer uses a file that we
         # skipped.
@@ -1126,7 +1137,7 @@ class HelmSource(Source):
         ]
         if opaque:
             self._add_gap(
-                ("this part of the chart cannot be checked", _READ_THE_DIFF), self._read_code(opaque), opaque
+                ("this part of the chart cannot be checked", USE_THE_CLUSTER), self._read_code(opaque), opaque
             )
         conditional = [path for path in templates if _CONDITION.search(self.checkout.peek(path))]
         if conditional and self.release.name is None:

@@ -26,6 +26,7 @@ from kagent_render.manifests.v0 import DEFAULT_MODEL, OLD_GROUP, format_pattern
 from kagent_render.sources.routes import (
     NamespacedName,
     find_addresses,
+    list_programs,
     pod_template,
 )
 
@@ -118,6 +119,8 @@ def is_installation(document: Document) -> bool:
     # The controller's settings choose the agents' image, account and built-in tools, and who may call them.
     if ref.kind not in ("Deployment", "StatefulSet", "ConfigMap", "Service"):
         return False
+    if "kagent/controller" in list_programs(document):
+        return True
     is_from_chart = get_field(document.value, "metadata", "labels", "app.kubernetes.io/name") == "kagent"
     # The UI forwards the controller's whole API, so its Service is a way in too.
     parts = "controller|server|ui" if ref.kind == "Service" else "controller|server"

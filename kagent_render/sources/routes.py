@@ -11,12 +11,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
+from functools import cached_property
 from itertools import islice
 from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
-from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
 from kagent_render.manifests.v0 import list_data_references
 
 NamespacedName = tuple[str, str]
@@ -35,8 +36,9 @@ _ADDRESS: Final = re.compile(
     r"""(?i)\b[a-z][a-z0-9+]{1,15}://[^\s"',;<>\])]+"""
     r"""|(?<![\w./:@-])[a-z][\w.-]{1,200}(?:\.svc[\w.]*(?::\d+)?|:\d{2,5}(?![\w.:-]))"""
 )
-PROXY: Final = re.compile(r"proxy|gateway|nginx|envoy|caddy|traefik|cloudflared|tunnel")
+PROXY: Final = re.compile(r"proxy|gateway|nginx|envoy|caddy|traefik|cloudflared|tunnel|pomerium|oathkeeper")
 """Matches the names and images of the programs that forward requests."""
+LOGIN_PROXY: Final = re.compile(r"(oauth2?|auth|oidc|rbac|vouch|goauthentik)[-_/]proxy|pomerium|oathkeeper")
 _UPSTREAM: Final = re.compile(r"(?i)mcp|tool|/sse|upstream|backend|target")
 
 
@@ -105,13 +107,14 @@ def pod_template(document: Document) -> Mapping[str, Any]:
 
 def describe_pods(document: Document) -> Mapping[str, object]:
     """Return a Pod template for selectors to match, including the one that kagent 0.x makes for an agent."""
-    if (document.ref.group, document.ref.kind) != ("kagent.dev", "Agent"):
+    if document.ref.group != "kagent.dev" or document.ref.kind not in ("Agent", "SandboxAgent"):
         return pod_template(document)
     name = document.ref.name
     labels = {"app": "kagent", "kagent": name, "app.kubernetes.io/name": name}
+    labels |= {"app.kubernetes.io/managed-by": "kagent", "app.kubernetes.io/part-of": "kagent"}
     for variant in ("declarative", "byo"):
         labels = {**as_mapping(get_field(document.value, "spec", variant, "deployment", "labels")), **labels}
-    return {"metadata": {"labels": {**labels, "app.kubernetes.io/managed-by": "kagent"}}}
+    return {"metadata": {"labels": {**as_mapping(get_field(document.value, "metadata", "labels")), **labels}}}
 
 
 def list_addresses(document: Document) -> list[str]:
@@ -133,11 +136,16 @@ def _list_settings(document: Document) -> Iterator[str]:
             yield f"{get_field(variable, 'name')}={get_field(variable, 'value')}"
 
 
-def is_proxy(workload: Document) -> bool:
-    """Return whether a workload's name or image says that it forwards requests."""
+def list_programs(workload: Document) -> list[str]:
+    """Return the last two segments of each image of a workload. Unlike its name, they say what runs."""
     containers = get_list(pod_template(workload), "spec", "containers")
-    images = [str(get_field(container, "image")).rpartition("/")[2] for container in containers]
-    return bool(images and PROXY.search(f"{workload.ref.name} {images}"))
+    images = [image_repository(str(get_field(container, "image"))) for container in containers]
+    return ["/".join(image.split("/")[-2:]) for image in images]
+
+
+def is_proxy(workload: Document) -> bool:
+    """Return whether a workload runs a program that forwards requests."""
+    return any(PROXY.search(program.rpartition("/")[2]) for program in list_programs(workload))
 
 
 def matches_selector(selector: object, value: object) -> bool:
@@ -207,6 +215,30 @@ class Routes:
             namespace = get_field(parent, "namespace") or route.ref.namespace
             yield from self.find(namespace or "", "Gateway", get_field(parent, "name"))
 
+    def list_hosts(self, route: Document) -> list[str]:
+        """Return the patterns of the hosts that an HTTPRoute or Ingress serves."""
+        spec = route.value.get("spec")
+        hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
+        # An HTTPRoute without hostnames has those of its Gateway.
+        for gateway in () if any(hosts) else self.list_gateways(route):
+            hosts += (
+                get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
+            )
+        return [str(pattern).lower() for pattern in hosts if pattern]
+
+    def find_by_host(self, host: str) -> list[Document]:
+        """Return the routes for a host. One that accepts every host says nothing about where DNS sends it."""
+        wildcards = [f"*{host[index:]}" for index, char in enumerate(host) if char == "."]
+        return [route for pattern in (host, *wildcards) for route in self._by_host.get(pattern, ())]
+
+    @cached_property
+    def _by_host(self) -> dict[str, list[Document]]:
+        index: dict[str, list[Document]] = {}
+        for route in (*self.find("", "HTTPRoute"), *self.find("", "Ingress")):
+            for pattern in self.list_hosts(route):
+                index.setdefault(pattern, []).append(route)
+        return index
+
     def list_policies(self, document: Document, namespace: str) -> list[Document]:
         """Return the gateway and mesh policies that act on the requests that pass through an object."""
         kind = document.ref.kind
@@ -254,6 +286,8 @@ def _list_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
         yield "Endpoints", str(get_field(document.value, "metadata", "labels", "kubernetes.io/service-name"))
     for label in as_mapping(get_field(pod_template(document), "metadata", "labels")).items():
         yield "pod label", *map(str, label)
+    for label in as_mapping(get_field(spec, "selector")).items() if ref.kind == "Service" else ():
+        yield "selector", *map(str, label)
     for parent in get_list(spec, "parentRefs"):
         yield "child of", str(get_field(parent, "kind") or "Gateway"), str(get_field(parent, "name"))
     if ref.group == "security.istio.io" and not {"targetRef", "targetRefs"} & as_mapping(spec).keys():
@@ -332,12 +366,7 @@ class _Tracer:
         assert parts is not None
         scheme, host, path = parts[1], parts[2].lower().rstrip("."), parts[3]
         request = _Request(namespace, host, path or ("/" if scheme else ""))
-        routes = []
-        for route in (*self._find("", "HTTPRoute"), *self._find("", "Ingress")):
-            # A route that accepts every host says nothing about where DNS sends this one.
-            patterns = [pattern for pattern in self._list_hosts(route) if pattern != "*"]
-            if any(fnmatchcase(host, pattern) for pattern in patterns) and _list_backends(route, request):
-                routes.append(route)
+        routes = [route for route in self._routes.find_by_host(host) if _list_backends(route, request)]
         yield from ((route, replace(request, namespace="")) for route in routes)
 
         labels = re.sub(r"\.svc(\..*)?$", "", host).split(".")
@@ -351,16 +380,6 @@ class _Tracer:
             yield from self._resolve_reference({"name": labels[-2], "namespace": labels[-1]}, request)
         elif not routes:
             self._route.external_hosts.append(host)
-
-    def _list_hosts(self, route: Document) -> list[str]:
-        spec = route.value.get("spec")
-        hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
-        # An HTTPRoute without hostnames has those of its Gateway.
-        for gateway in () if any(hosts) else self._routes.list_gateways(route):
-            hosts += (
-                get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
-            )
-        return [str(pattern).lower() for pattern in hosts if pattern]
 
     def _resolve_reference(self, reference: object, request: _Request) -> _Hops:
         kind, name = get_field(reference, "kind") or "Service", str(get_field(reference, "name"))
@@ -394,7 +413,9 @@ class _Tracer:
         matching = []
         for route in attached:
             has_hostnames = get_list(route.value, "spec", "hostnames")
-            serves_host = any(fnmatchcase(request.host, pattern) for pattern in self._list_hosts(route))
+            serves_host = any(
+                fnmatchcase(request.host, pattern) for pattern in self._routes.list_hosts(route)
+            )
             if not has_hostnames or not request.host or serves_host:
                 matching.append(route)
         # If no route serves the URL's host, the client probably sends a Host header of its own.

@@ -111,14 +111,14 @@ def split_values(layers: Sequence[object], release: object = None) -> list[objec
     """
     rest = digest_units([[release, *filter(None, (without_tuning(layer, _SWITCHES) for layer in layers))]])
     units: list[object] = [*rest]
-    for switch, state in read_switches(layers).items():
+    for switch, state in _read_switches(layers).items():
         # `true` covers the default, but the default may be off and does not cover `true`.
         if state is not False:
             units += [[*rest, switch, None], [*rest, switch, state]]
     return units
 
 
-def read_switches(layers: Sequence[object]) -> dict[str, object]:
+def _read_switches(layers: Sequence[object]) -> dict[str, object]:
     """Return the last value, or None, that `layers` give to the switch of each bundled agent and server."""
     switches = {}
     for switch in _SWITCHES:

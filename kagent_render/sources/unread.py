@@ -23,7 +23,7 @@ from kagent_render.manifests.objects import get_field, get_list, is_primary, wal
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.built import split_stream
 from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths, resolve_path
-from kagent_render.sources.kinds import Gap
+from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap
 from kagent_render.sources.parsing import (
     find_opaque_content,
     mentions_agent,
@@ -75,7 +75,9 @@ _CHANGES_KAGENT: Final = re.compile(
     r"\bkagent (install|deploy)\b|\bkubectl .*\bpatch (agent|modelconfig|(remote)?mcpserver)"
 )
 _GRANTING_COMMAND: Final = re.compile(r"(?i)rolebinding|\biam|identity|annotate")
-_MESSAGE: Final = re.compile(r"@?(echo|printf|log\w*|info|warn)\b[^|&;>]*")
+_MESSAGE: Final = re.compile(
+    r"@?(echo|printf|log\w*|info|warn)\b[^|&;>]*|cat (>&2 )?<<[^|>\n]*(>&2)?\n(?s:.*)"
+)
 _CONTEXT: Final = re.compile(r"(?i)(context|cluster_?name) ?[:?]?[ =] ?\S+")
 _ASSIGNMENT: Final = re.compile(
     r"^(?:(?:export|local|readonly|for) )?(\w+)(?: ?[:?+]?=|: | in )|> ?(?:\S*/)?[${]*(?!null)([\w.-]+)"
@@ -88,9 +90,11 @@ _PATH: Final = re.compile(r"(?<![\w./${}-])[\w./${}-]+\.\w+")
 _SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecutter\.")
 
 _LIST_THE_CHART: Final = (
-    "read the diff; to have it built, list the chart and its values in `spec.entrypoints`"
+    "list the chart and its values in `spec.entrypoints` of kagent-render.yaml, or use `--cluster`"
 )
-_USE_MANIFESTS: Final = "read the diff, or exclude the file in `spec.sources` if it deploys no agent"
+_USE_MANIFESTS: Final = f"{USE_THE_CLUSTER}; if it deploys no agent, exclude it in `spec.sources`"
+_KAGENT_CHART: Final = "oci://ghcr.io/kagent-dev/kagent/helm/kagent"
+_NAMES_CHART: Final = re.compile(r"""(?i)(chart\w*\W+|://\S*/|\skagent/)kagent(?![\w/.-])""")
 
 Definitions = dict[tuple[str, str], list[Unit]]
 """The statements that define a name, by their directory and that name."""
@@ -194,7 +198,16 @@ class UnreadFinder:
                 if is_values and not path.endswith(_NOT_VALUES)
                 else [],
             )
-            return replace(gap, content=parse_values(data), restricts=True)
+            is_for_kagent = any(
+                map(
+                    _CHART_VALUES.fullmatch,
+                    [*re.split("[/.]|-values", path), *as_mapping(parse_values(data))],
+                )
+            )
+            listing = (
+                {"chart": _KAGENT_CHART, "namespace": "kagent", "values": [path]} if is_for_kagent else None
+            )
+            return replace(gap, content=parse_values(data), restricts=True, listing=listing)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
         is_invalid = (
             path.endswith((".yaml", ".yml")) and b"apiVersion" in data and not self._checkout.documents(path)
@@ -533,9 +546,7 @@ class UnreadFinder:
         message = f"the objects that this {sanitize_text(ref.kind)} creates are not built"
         paths = [*files, *(provider.path for provider in providers)]
         units = [] if ref.group == "scaffolder.backstage.io" else units
-        gap = self._gap(
-            document.path, message, "read the diff, and check what it does to agents", paths, units
-        )
+        gap = self._gap(document.path, message, USE_THE_CLUSTER, paths, units)
         return replace(
             gap, content=[body, inputs, *map(self._read, files)], line=document.position(("kind",)).line
         )
@@ -554,7 +565,7 @@ class UnreadFinder:
     def _gap(
         self, path: str, message: str, remedy: str, files: Iterable[str] = (), units: Iterable[object] = ()
     ) -> Gap:
-        inputs = sorted({path, *files})
+        inputs, units = sorted({path, *files}), list(units)
         return Gap(
             path,
             Reason.BUILD_UNSUPPORTED,
@@ -563,7 +574,22 @@ class UnreadFinder:
             frozenset(inputs),
             list(map(self._read, inputs)),
             grants=digest_units(units),
+            listing=_propose_listing(units, [file for file in inputs if file != path]),
         )
+
+
+def _propose_listing(units: Iterable[object], files: Iterable[str]) -> dict[str, object] | None:
+    """Return `Gap.listing`, with the version and the namespace that a command or a block seems to give."""
+    for text in filter(_NAMES_CHART.search, map(str, units)):
+        version = re.search(r"(?i)(?:version|revision|default)\W+v?(\d+\.\d+\.\d+[\w.-]*)", text)
+        namespace = re.search(r"""(?i)(?:namespace| -n)['" =:-]+(?-i:([a-z][a-z0-9-]*+))(?![._])""", text)
+        return {
+            "chart": _KAGENT_CHART,
+            **({"version": version[1]} if version else {}),
+            "namespace": namespace[1] if namespace else "kagent",
+            "values": [file for file in files if file.endswith(MANIFEST_SUFFIXES)],
+        }
+    return None
 
 
 def _list_accounts(reached: Iterable[Document]) -> Iterator[frozenset[str]]:
@@ -622,7 +648,9 @@ def _names_kagent_chart(document: Document) -> bool:
     """Return whether a field such as `chart`, `chartName` or `chart.name` names kagent's chart."""
     for field, text in walk_fields(document.value):
         if is_kagent_chart(text) and re.search(r"(?i)chart(name|_ref|', 'name)?'\W*$", repr(field)):
-            return True
+            # A list of versions names the chart too, but does not say where or how to install it.
+            keys = [key for at, _ in walk_fields(document.value) for key in at]
+            return field[0] in ("spec", "chart") or bool(re.search("(?i)namespace|values|release", str(keys)))
     return False
 
 

@@ -191,7 +191,7 @@ def test_drift(cluster: Cluster, repo: Repository) -> None:
     with applied(cluster.plane, [binding("by-hand", "cluster-admin"), agent(name="stray")]):
         result = cluster.run(repo.path, "diff", "main", "--fail-on=risk", "-o", "json")
         for output in ("markdown", "html", "github"):
-            assert "can now read Secrets" in cluster.run(repo.path, "diff", "-o", output).out
+            assert "can read Secrets" in cluster.run(repo.path, "diff", "-o", output).out
     ability, exposure = result.json["findings"]
     assert (result.status, ability["agents"], ability["file"]) == (
         1,
@@ -274,3 +274,26 @@ def test_cluster_cannot_be_read(cluster: Cluster, tmp_path: Path) -> None:
     ):
         error, _hint = result.err.splitlines()
         assert (result.status, result.out, reason in error, "hunter2" in error) == (2, "", True, False)
+
+
+def test_variable_matches_the_value_in_the_cluster(cluster: Cluster, repo: Repository) -> None:
+    repo.write(
+        {
+            "all.yaml": to_yaml(OBJECTS)
+            .replace("wiki.example.com", "wiki.${DOMAIN}")
+            .replace("tools.ops", "${TOOLS}")
+        }
+    )
+    assert cluster.run(repo.path, "diff").out.startswith("No drift")
+    with applied(cluster.plane, [binding("by-hand", "cluster-admin")]):
+        assert cluster.run(repo.path, "diff", "--fail-on=risk").status == 1
+
+
+def test_login_plugin_can_prompt(cluster: Cluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    path = cluster.plane.write_kubeconfig("plugin", "unused")
+    config = yaml.safe_load(path.read_text())
+    plugin = {"command": "sh", "args": ["-c", "echo Enter WXYZ >&2; exit 1"]}
+    config["users"][0]["user"] = {"exec": {"apiVersion": "client.authentication.k8s.io/v1beta1", **plugin}}
+    path.write_text(json.dumps(config))
+    assert cluster.run(tmp_path, "show", user="plugin").status == 2
+    assert "Enter WXYZ" in capfd.readouterr().err

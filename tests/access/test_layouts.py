@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.access.objects import ADMIN, Json, agent, binding, grant, manifest, rule, workload
+from tests.access.objects import ADMIN, Json, agent, binding, calls, grant, manifest, rule, workload
 from tests.access.scenarios import (
     BASE,
     FLEET,
@@ -14,7 +14,9 @@ from tests.access.scenarios import (
     argo,
     argo_application,
     callers,
+    controller,
     custom,
+    env,
     environments,
     files,
     flux_clusters,
@@ -22,6 +24,7 @@ from tests.access.scenarios import (
     in_shop,
     istio_login,
     kmcp,
+    login_proxy,
     mesh_rules,
     mutual_tls,
     policy,
@@ -29,6 +32,7 @@ from tests.access.scenarios import (
     rewritten,
     route,
     two_gateways,
+    unknown,
 )
 from tests.access.test_rules import review
 from tests.inputs.repository import Repository
@@ -171,7 +175,42 @@ MORE_ROLES = files(roles__admin=binding("more", "cluster-admin"))
 UNREAD_CHART = {"name": "kagent", "repo": "https://charts.invalid", "version": "1.0.0"}
 UI_URL = "http://kagent-ui.kagent.svc:8080"
 
+
+def balancer(name: str, selector: Json) -> Json:
+    return custom("Service", name, "v1", type="LoadBalancer", selector=selector)
+
+
+def renamed_proxy(domain: str) -> Json:
+    return rewritten(login_proxy(f"--email-domain={domain}"), **{": oauth2-proxy": ": door"})
+
+
 GAINS: dict[str, tuple[str, Json, Json]] = {
+    "load balancer for an agent's Pods": ("exposure", BASE, balancer("ops/door", {"kagent": "medic"})),
+    "load balancer for the Pods of an unread chart": (
+        "exposure",
+        BASE,
+        balancer("kagent/door", {"app.kubernetes.io/name": "kagent"}),
+    ),
+    "package after a log level": (
+        "workload",
+        BASE | unknown(args=["--log-level", "info", "reader"]),
+        unknown(args=["--log-level", "info", "shell"]),
+    ),
+    "script that ends in a read-only flag": (
+        "workload",
+        BASE | unknown(args=["-c", "a --read-only=true"]),
+        unknown(args=["-c", "b --read-only=true"]),
+    ),
+    "variable that only ends like one for logs": (
+        "workload",
+        BASE | unknown(),
+        unknown(env=env(CATALOG_LEVEL="all")),
+    ),
+    "login proxy under another name": (
+        "exposure",
+        BASE | route("kagent/door") | renamed_proxy("a.example"),
+        renamed_proxy("*"),
+    ),
     "values that a sibling generates": (
         "ability",
         chart("view") | DEV | in_dev(installed(SETTINGS)) | GENERATED_VALUES,
@@ -372,18 +411,13 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
     ),
     "base turned on": (
         "ability",
-        DEV | base("web", NOTES) | base("team", BASE | files(roles=ADMIN)) | picks("web"),
+        DEV | base("web", controller()) | base("team", BASE | files(roles=ADMIN)) | picks("web"),
         picks("web", "team"),
     ),
     "base with the login turned off": (
         "exposure",
         DEV | base("team", BASE | route()) | base("login", policy(**JWT)) | picks("team", "login"),
         picks("team"),
-    ),
-    "overlay that is applied by hand catches up": (
-        "ability",
-        DEV | base("dev", BASE | files(roles=ADMIN)) | base("prod", BASE) | picks("dev"),
-        under("base/prod", files(roles=ADMIN)),
     ),
     "values of a chart whose source is not in Git": (
         "unread",
@@ -469,6 +503,18 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
 """The rule that each edit fails, the files before it, and the edit."""
 
 ROUTINE: dict[str, Scenario] = {
+    "sub-agent deleted while it is still named": (
+        BASE | files(lead=agent(calls("medic"), name="lead")),
+        {"agent.yaml": None},
+    ),
+    "log level before a package": (
+        BASE | unknown(args=["--log-level", "info", "reader"]),
+        unknown(args=["--log-level", "debug", "reader"]),
+    ),
+    "worker pool": (
+        BASE,
+        files(agent=agent(spec={"substrate": {"workerPoolRef": {"name": "a"}}}) | {"kind": "SandboxAgent"}),
+    ),
     "server deleted while an agent still names it": (BASE | kmcp(), {"server.yaml": None}),
     "fewer callers in front of an unread chart": (
         route("ops/kagent-ui") | mesh_rules(name="deny") | for_pods("ui", "a", "b"),

@@ -200,13 +200,16 @@ def test_new_server_is_one_workload_finding(repo: Repository, edit: Json) -> Non
 @pytest.mark.parametrize(("annotation", "is_named"), [("auth_url", True), ("scheme", False)])
 def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named: bool) -> None:
     (finding,) = review(repo, {}, ingress(**{annotation: "a"}))["findings"]
-    assert ("behind" in finding["message"], "no login" in finding["message"]) == (is_named, not is_named)
+    assert ("behind" in finding["message"], "no check found" in finding["message"]) == (
+        is_named,
+        not is_named,
+    )
 
 
 @pytest.mark.parametrize(
     ("base", "edit", "words"),
     [
-        (ingress(), ingress(auth_url="a"), "puts Service ops/tools behind annotation auth-url"),
+        (ingress(), ingress(auth_url="a"), "puts Service ops/tools behind a login"),
         (
             kustomization(),
             {"kustomization.yaml": {"resources": ["model.yaml"]}},
@@ -250,10 +253,13 @@ def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: 
 def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:
     stray = custom("AuthorizationPolicy", "workers", "security.istio.io/v1", rules=[callers("a")])
     (finding,) = review(repo, stray, ingress())["findings"]
-    assert "no login" in finding["message"]
+    assert "no check found" in finding["message"]
 
 
-@pytest.mark.parametrize(("allowed", "is_named"), [(callers("medic"), True), ({}, False)])
+@pytest.mark.parametrize(
+    ("allowed", "is_named"),
+    [({"from": [{"source": {"requestPrincipals": ["*"]}}]}, True), (callers("medic"), False), ({}, False)],
+)
 def test_policy_that_admits_everyone_is_not_called_a_guard(
     repo: Repository, allowed: Json, is_named: bool
 ) -> None:

@@ -19,7 +19,7 @@ from tests.access.objects import (
     uses,
     workload,
 )
-from tests.access.scenarios import BASE, controller, files, sandbox, tools
+from tests.access.scenarios import BASE, annotate, controller, files, sandbox, tools
 from tests.harden.charts import TOOLS, argocd, chart, flux
 from tests.inputs.repository import Repository, config, overlay, patch
 from tests.running import run
@@ -65,7 +65,6 @@ def test_list_ranks_fixes_and_writes_nothing(repo: Repository) -> None:
             ["cilium_list_services", "helm_list_releases", "k8s_delete_resource"],
         ),
         ("approvals", ["change-cluster"], []),
-        ("unused-tools", [], []),
     ]
     assert (fixes[0]["prune"], read(repo)) == (["clusterrolebinding/admin"], before)
 
@@ -94,8 +93,8 @@ def test_dry_run_prints_a_patch_that_git_applies(repo: Repository) -> None:
 
 def test_patch_hides_credentials(repo: Repository) -> None:
     key = "sk-proj-" + "a1B2" * 12
-    repo.write(OPEN | files(server=server(env=[{"name": "OPENAI_API_KEY", "value": key}])))
-    text = repo.run("harden", "unused-tools", "--dry-run").out
+    repo.write(OPEN | files(roles=annotate(ADMIN, {"OPENAI_API_KEY": key})))
+    text = repo.run("harden", "read-only", "--dry-run").out
     assert ("OPENAI_API_KEY" in text, key in text) == (True, False)
 
 
@@ -171,9 +170,9 @@ DEPLOYERS = {
 def test_values_go_to_the_users_file(repo: Repository, name: str) -> None:
     find_program("helm")
     contents, path = DEPLOYERS[name]
-    assert harden(repo, chart() | contents, "read-only unused-tools --edit-in shop") == [path]
+    assert harden(repo, chart() | contents, "read-only --edit-in shop") == [path]
     assert can(repo) == {"read-secrets shop", "change-cluster shop"}
-    assert all(key in read(repo)[path] for key in (b"readOnly: true", b"enabledTools", b"extraObjects"))
+    assert all(key in read(repo)[path] for key in (b"readOnly: true", b"extraObjects"))
 
 
 @pytest.mark.process
@@ -230,7 +229,7 @@ def test_overlays_share_the_edit_of_their_base(repo: Repository) -> None:
 @pytest.mark.process
 def test_skipped_agent_is_reported(repo: Repository) -> None:
     find_program("helm")
-    repo.write(chart() | argocd() | tools(TOOLS))
+    repo.write(chart() | argocd() | {"kagent/templates/plain.yaml": tools(TOOLS)["agent.yaml"]})
     assert repo.run("harden", "approvals", "--strict").status == 1
     result = repo.run("harden", "approvals")
     assert result.json["fixes"][0]["removes"] == {"change-cluster": ["ops/medic"]}
@@ -256,7 +255,6 @@ REFUSALS = {
     "outside this directory": ({"docs/a.md": ""}, "read-only --path docs"),
     "rbac.readOnly: true": (NOTHING | {"main.tf": TERRAFORM}, "read-only"),
     "disableBash: true": (V1 | {"kagent.yaml": ""}, "no-shell"),
-    "shell script": (files(server=server(command=["sh", "-c", "/tool-server"])), "unused-tools"),
     "only listed tools": (tools(""), "approvals"),
     "0.7.20": (controller("ghcr.io/kagent-dev/kagent/controller:0.7.19"), "approvals"),
     "--agent medic": (files(lead=agent(calls("medic"), name="lead")), "approvals --agent lead"),
@@ -288,7 +286,7 @@ def test_refusal_writes_nothing(repo: Repository, why: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "arguments", ["readonly", "read-only --agent medic", "--agent nobody", "--edit-in *"]
+    "arguments", ["readonly", "approvals --edit-in shop", "--agent nobody", "--edit-in *"]
 )
 def test_usage_errors(repo: Repository, arguments: str) -> None:
     repo.write(OPEN)
@@ -342,3 +340,39 @@ def test_every_listed_fix_passes_the_gate(
         name = fix["name"]
         assert harden(repo, contents | {"fix.txt": name}, f"{name} {option if name == 'read-only' else ''}")
         assert fix["removes"].keys().isdisjoint(ability.split()[0] for ability in can(repo))
+
+
+@pytest.mark.process
+def test_encrypted_values_are_not_edited(repo: Repository) -> None:
+    find_program("helm")
+    values = {"prod.yaml": "a: 1\n", "keys.yaml": "key: ENC[AES256_GCM,data:AAAA]\n"}
+    assert harden(repo, chart() | argocd(valueFiles=["/prod.yaml", "/keys.yaml"]) | values, "read-only") == [
+        "prod.yaml"
+    ]
+
+
+@pytest.mark.process
+def test_fixes_that_work_alone_work_together(repo: Repository) -> None:
+    find_program("helm")
+    sender = to_yaml([agent(uses("k8s_create_resource_from_url"), name="x{{ .Release.Name }}")])
+    repo.write(chart(10) | argocd() | {"kagent/templates/sender.yaml": sender})
+    repo.write({"kagent/templates/plain.yaml": tools(TOOLS)["agent.yaml"]})
+    result = run("harden", "read-only", "approvals", cwd=repo.path, env={"COLUMNS": "80"})
+    assert (result.status, can(repo)) == (0, {"send-data"})
+    assert len(result.out.splitlines()) <= 20
+
+
+@pytest.mark.process
+def test_fix_can_start_in_one_overlay(repo: Repository) -> None:
+    find_program("kustomize")
+    repo.write(
+        {
+            f"base/{name}": text
+            for name, text in (OPEN | {"kustomization.yaml": {"resources": [*OPEN]}}).items()
+        }
+    )
+    repo.write({"dev/kustomization.yaml": overlay(), "prod/kustomization.yaml": overlay()})
+    assert repo.run("harden", "read-only", "--path=dev").status == 0
+    assert {found["environment"] for found in repo.run("show").json["agents"] if found["abilities"]} == {
+        "prod"
+    }
