@@ -137,6 +137,8 @@ async def _measure(
     async def read(call: Any, count: int, state: int) -> None:
         for _ in range(count):
             event = await call.read()
+        if event.artifact_update.last_chunk:  # The whole reply precedes the final status.
+            event = await call.read()
         if event.status_update.status.state != state:
             raise RuntimeError(f"unexpected event: {event}")
 

@@ -177,6 +177,11 @@ def is_waiting(event: a2a_pb2.StreamResponse) -> bool:
     return (event.task.status.state or event.status_update.status.state) in WAITING_STATES
 
 
+def is_whole_artifact(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event has the complete content of an artifact, such as the reply."""
+    return event.artifact_update.last_chunk and not event.artifact_update.append
+
+
 def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
     """Update `task` in place with the status or reply content that `event` carries.
 

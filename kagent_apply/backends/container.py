@@ -21,6 +21,7 @@ class Container:
     Attributes:
         ready_path: The HTTP path of the readiness probe, or an empty string if there is no probe.
         ready_seconds: The time that the process has to pass the probe.
+        worker_labels: The labels that select a WorkerPool.
     """
 
     image: str
@@ -29,6 +30,7 @@ class Container:
     ready_path: str = ""
     ready_seconds: int = _DEFAULT_READY_SECONDS
     command: Sequence[str] = ()
+    worker_labels: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def runs_kagent_runtime(self) -> bool:
@@ -66,6 +68,7 @@ def read_container(manifest: bytes) -> Container:
             str(probe["httpGet"].get("path", "/readyz")) if probe else "",
             int(probe.get("timeoutSeconds") or _DEFAULT_READY_SECONDS),
             tuple(map(str, container.get("command", ()))),
+            dict(spec.get("workerSelector", {}).get("matchLabels", {})),
         )
     except (YAMLInvalidError, LookupError, TypeError, AttributeError, ValueError):
         raise DriverRejectedError(

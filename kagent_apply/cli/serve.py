@@ -128,7 +128,7 @@ def _run(settings: Settings, mcp: McpOptions, signals: SignalQueue) -> bool:
         open_replacements(mcp) as servers,
         serve(settings, on_start=on_start, mcp_servers=servers) as server,
     ):
-        _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME", server.http_url)
+        _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/NAME/", server.http_url)
         _LOGGER.info("ready on %s", server.address)
         while (number := signals.next()) == signal.SIGHUP:
             if had_terminal and not sys.stderr.isatty():

@@ -31,7 +31,7 @@ from kagent_apply.backends.driver import (
 )
 from kagent_apply.instances.lease import system_clock
 from kagent_apply.instances.steps import instance_name
-from kagent_apply.instances.workers import start_together
+from kagent_apply.instances.workers import MakeRoom, making_room, start_together
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverError,
@@ -82,19 +82,30 @@ class Actors:
     raise StoreError if the database fails, and DriverError if the actor cannot be used. Of the DriverErrors,
     only DriverUnavailableError is worth retrying.
 
-    `timeout` is the number of seconds allowed for starting or suspending one actor. If `whole_instances` is
-    true, waking the top agent also wakes its Dedicated sub-agents. This prevents a deadlock in which top
-    agents occupy all of Substrate's workers while their sub-agents wait for a free one.
+    `timeout` is the number of seconds allowed for starting or suspending one actor. `has_pools` is false if
+    all actors share one limit, whichever WorkerPool they select.
+
+    Waking the top agent also wakes its Dedicated sub-agents. This prevents a deadlock in which top agents
+    occupy all workers while their sub-agents wait for a free one.
     """
 
     def __init__(
-        self, store: SqlStore, drivers: DriverLookup, *, timeout: float, whole_instances: bool
+        self,
+        store: SqlStore,
+        drivers: DriverLookup,
+        make_room: MakeRoom,
+        *,
+        timeout: float,
+        has_pools: bool = True,
     ) -> None:
         self._timeout = timeout
-        self._whole_instances = whole_instances
+        self._has_pools = has_pools
+        self._make_room = make_room
         self._store = store
         self._drivers = drivers
         self._executor = ThreadPoolExecutor(_THREADS, thread_name_prefix="actors")
+        # Every thread above may be waiting for an idle actor to be suspended.
+        self._suspender = ThreadPoolExecutor(_THREADS, thread_name_prefix="suspend")
         self._revision = lru_cache(_CACHED_REVISIONS)(self._read_revision)
         self._locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
         self._channels: dict[_ChannelKey, grpc.aio.Channel] = {}
@@ -121,11 +132,21 @@ class Actors:
     async def suspend(self, instance: Instance, path: str) -> None:
         """Suspend an idle actor. The next `connect` resumes it."""
         async with self._lock(instance, path):
-            await self._run(partial(self._suspend, instance, path))
+            await asyncio.wrap_future(self._suspender.submit(self._suspend, instance, path))
+
+    def shares_pool(self, agent: AgentName, revision: str, member: PreparedMember) -> bool:
+        """Return whether the instances of a revision occupy workers that `member` could use. This blocks."""
+        try:
+            others = self._revision(agent, revision).members
+        except ActorGoneError:
+            return False
+        selectors = [read_container(other.manifest).worker_labels for other in others]
+        return not self._has_pools or read_container(member.manifest).worker_labels in selectors
 
     async def close(self) -> None:
         """Shut down the threads that resume and suspend actors. The actors themselves keep running."""
         self._executor.shutdown(wait=False, cancel_futures=True)
+        self._suspender.shutdown(wait=False, cancel_futures=True)
 
     def _lock(self, instance: Instance, path: str) -> asyncio.Lock:
         return self._locks.setdefault((instance.id, path), asyncio.Lock())
@@ -198,7 +219,7 @@ class Actors:
         actor = _require_actor(driver, instance, instance.member(path))
         members = {member.path: member for member in revision.members}
         actors: dict[str, Actor] = {}
-        if self._whole_instances and not path and actor.state is not ActorState.RUNNING:
+        if not path and actor.state is not ActorState.RUNNING:
             actors = _find_sub_agents(driver, instance)
         actors[path] = actor
         routes: dict[str, Route] = {}
@@ -215,7 +236,8 @@ class Actors:
                 self._reverted.add(current.name)
             return replace(current, state=ActorState.RUNNING)
 
-        start_together(actors, start, partial(self._suspend, instance), system_clock())
+        start_with_room = making_room(start, revision, self._make_room)
+        start_together(actors, start_with_room, partial(self._suspend, instance), system_clock())
         return actor.name, members[path], routes[path]
 
     def _suspend(self, instance: Instance, path: str) -> None:

@@ -31,6 +31,7 @@ from kagent_apply.model.instance import (
     Instance,
     InstanceName,
     LifecycleStatus,
+    PreparedMember,
     PreparedRevision,
     share_digest,
 )
@@ -46,7 +47,7 @@ from kagent_apply.store.tasks import (
     StoredTask,
     TaskStore,
 )
-from kagent_runtime.approvals import InvalidAnswerError, pending_calls, read_decisions
+from kagent_runtime.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
     WAITING_STATES,
@@ -64,6 +65,7 @@ LOST_KEY: Final = "kagent.dev/lost"
 """The task metadata key that is set if a crash made the agent forget this turn for good."""
 
 _TASK_ID: Final = re.compile("[-0-9a-f]{36}")
+_UNCLEAR_ANSWER: Final = "Your message was not sent to the agent, and approved nothing.\n"
 _DEFAULT_PAGE_SIZE: Final = 50
 _MAX_PAGE_SIZE: Final = 100
 _MAX_PAGE_BYTES: Final = 3 << 20
@@ -98,6 +100,10 @@ class Conversations:
     async def close(self) -> None:
         """End all clients' event streams, and let other replicas take over this replica's running tasks."""
         await self._scheduler.close()
+
+    async def make_room(self, member: PreparedMember) -> bool:
+        """Suspend one idle instance whose workers `member` could use. Return False if there is none."""
+        return await self._scheduler.make_room(member)
 
     async def send(
         self,
@@ -191,13 +197,55 @@ class Conversations:
                     if last.get(stored.key) == event_number(event):  # Otherwise it was already answered.
                         return
 
-    async def position(self, instance: Instance, message: Message) -> int:
-        """Return the number of events that precede `message` in its task, or 0 if it starts a new task."""
+    async def repeat_artifacts(
+        self, instance: Instance, task_id: str, end: StreamResponse
+    ) -> list[StreamResponse]:
+        """Return one event for each artifact, with all that it held when `end` ended or paused the task.
+
+        These events are not stored. They get the number before that of `end`, from which a client can resume.
+        """
+
+        def read() -> Task:
+            stored = self._find(instance, "", task_id)
+            if is_final(end):
+                return self._build(instance, stored)
+            return build_task(self._tasks.events(stored.key, 0, event_number(end)))
+
+        events = []
+        for artifact in (await asyncio.to_thread(read)).artifacts:
+            update = a2a_pb2.TaskArtifactUpdateEvent(
+                task_id=task_id, context_id=instance.id, artifact=artifact, last_chunk=True
+            )
+            events.append(StreamResponse(artifact_update=update))
+            set_event_number(events[-1], event_number(end) - 1)
+        return events
+
+    async def find_answered_task(self, instance: Instance, message_id: str) -> str:
+        """Return the ID of the task that a message without a task ID answers, or "" if it is no answer."""
+
+        def find() -> str:
+            waiting_id = ""
+            stored = self._tasks.find_previous(instance.id, None)
+            while stored:
+                task = self._build(instance, stored)
+                sent = [message.message_id for message in task.history]
+                if message_id in sent:  # This is a retry, of the task's first message or of an answer.
+                    return "" if message_id == sent[0] else task.id
+                if task.status.state in WAITING_STATES:
+                    waiting_id = task.id
+                # If a task waits, search them all: a late retry of "approve" must not approve a newer call.
+                stored = self._tasks.find_previous(instance.id, stored) if waiting_id else None
+            return waiting_id
+
+        return await asyncio.to_thread(find)
+
+    async def position(self, instance: Instance, message: Message) -> int | None:
+        """Return the number of events that precede `message` in its task, or None if it was not accepted."""
         if not message.task_id:
             return 0
         stored = await asyncio.to_thread(self._find, instance, "", message.task_id)
         events = await asyncio.to_thread(self._tasks.events, stored.key)
-        return message_position(map(StreamResponse.FromString, events), message.message_id) or 0
+        return message_position(map(StreamResponse.FromString, events), message.message_id)
 
     async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Return a task once it has ended or is waiting for input."""
@@ -270,7 +318,16 @@ class Conversations:
         stored = await asyncio.to_thread(self._find, instance, path, message.task_id)
         task = await self.get(instance, stored.id, path=path)
         if task.status.state in WAITING_STATES and not _was_sent(message, task):
-            event = _answer_event(task, message)
+            try:
+                event = _answer_event(task, message)
+            except InvalidAnswerError as error:
+                if EXTENSION in message.metadata or not message.context_id:
+                    raise _invalid(error.message, error.hint or "") from None
+                # Ask again. After an error, Google ADK would put this text before each later answer.
+                question = task.status.message
+                question.message_id = str(uuid4())
+                question.parts.insert(0, a2a_pb2.Part(text=_UNCLEAR_ANSWER))
+                return task
             new = Event(stored.key, event_number(event), event.SerializeToString())
             events = await asyncio.to_thread(self._tasks.events, stored.key)
             outcome = await asyncio.to_thread(
@@ -372,10 +429,7 @@ def _was_sent(answer: Message, task: Task) -> bool:
 
 def _answer_event(task: Task, answer: Message) -> StreamResponse:
     if calls := pending_calls(task.status):
-        try:
-            read_decisions(answer, calls)
-        except InvalidAnswerError as error:
-            raise _invalid(error.message, error.hint or "") from None
+        read_decisions(answer, calls)
     event = continuation_event(task, answer)
     set_event_number(event, event_number(event) + 1)
     return event

@@ -50,7 +50,7 @@ def task_in_progress() -> ConversationError:
 
 def input_required() -> ConversationError:
     """Build the error for a new message that arrives while a task is waiting for the user's answer."""
-    hint = "send your answer with `task_id` set to the waiting task's ID, or cancel that task"
+    hint = "send your answer with the waiting task's `task_id` or `context_id`, or cancel that task"
     return ConversationError(Reason.INPUT_REQUIRED, "an earlier task is waiting for an answer", hint)
 
 

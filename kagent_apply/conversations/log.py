@@ -137,10 +137,13 @@ class EventLog:
                     del appender.queued[: len(events)]
                     appender.flushed.set()
 
-    async def finish(self, appender: Appender, event: StreamResponse, instance: Instance, path: str) -> None:
+    async def finish(
+        self, appender: Appender, event: StreamResponse, instance: Instance, path: str, *, retryable: bool
+    ) -> None:
         """Store the event that ends or pauses a task, and pass it to streaming clients.
 
-        Nothing is stored if this replica no longer holds the task's lease.
+        Nothing is stored if this replica no longer holds the task's lease. For `retryable`, see
+        `TaskStore.finish`.
         """
 
         def write() -> bool:
@@ -148,7 +151,9 @@ class EventLog:
             if not is_final(event):
                 return self.tasks.pause(self.lease.holder, last, status_of(event))
             task = build_task([*self.tasks.events(appender.key), last.data])
-            stored = self.tasks.finish(self.lease.holder, last, status_of(event), task.SerializeToString())
+            stored = self.tasks.finish(
+                self.lease.holder, last, status_of(event), task.SerializeToString(), retryable=retryable
+            )
             if stored and self._on_end:
                 self._on_end(instance, path, task)
             return stored

@@ -13,7 +13,7 @@ import secrets
 import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from a2a.types import a2a_pb2
@@ -26,7 +26,7 @@ from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
 from kagent_apply.conversations.log import Appender, EventLog, build_task
 from kagent_apply.instances.lease import LeaseLostError
-from kagent_apply.model.errors import DriverError, DriverUnavailableError
+from kagent_apply.model.errors import DriverError, DriverUnavailableError, Reason
 from kagent_apply.model.instance import Instance, new_share_token
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
@@ -86,9 +86,8 @@ class TaskLimits:
     """Timeouts, in seconds, and size limits for conversations.
 
     Attributes:
-        idle_timeout: How long an actor may have no task before it is suspended. 0 means never suspend.
+        idle_timeout: How long an instance may have no task before it is suspended. 0 means never suspend.
         approval_seconds: How long a task that waits for input keeps its actor from becoming idle.
-        whole_instances: Whether to keep idle sub-agents running until their top agent is idle too.
         lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.
@@ -100,7 +99,6 @@ class TaskLimits:
 
     idle_timeout: float = 0.0
     approval_seconds: float = 0.0
-    whole_instances: bool = False
     lease_seconds: float = 15.0
     poll_interval: float = 0.1
     reconnect_timeout: float = 60.0
@@ -146,6 +144,7 @@ class TaskReader:
         # Whether it is safe to send the message if the actor has no record of the task. After a crash it
         # is not: the actor may have run the task's tools and then lost the record.
         self._may_send = not self._dispatched
+        self._retryable = False
         self._responded = False
         self._reverted = False
         self._lost_turns = 0
@@ -179,7 +178,9 @@ class TaskReader:
                 update = final.task if final.HasField("task") else final.status_update
                 update.metadata[protocol.NOTICES_KEY] = [notice]
             protocol.set_event_number(final, self._appender.last + 1)
-            await self._log.finish(self._appender, final, self._instance, self._task.path)
+            await self._log.finish(
+                self._appender, final, self._instance, self._task.path, retryable=self._retryable
+            )
         except LeaseLostError:
             pass  # Another replica has taken over the task.
         except StoreError as error:  # The task stays open, and gets a new reader when its lease is renewed.
@@ -233,7 +234,7 @@ class TaskReader:
                     give_up_at = None
             give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
             if time.monotonic() >= give_up_at:
-                return self._failed(failure)
+                return self._give_up(failure)
             await asyncio.sleep(backoff.next_delay())
         return self._stopped()
 
@@ -399,6 +400,13 @@ class TaskReader:
                 await client.cancel(self._task.id)
                 return
             await asyncio.sleep(self._limits.poll_interval)
+
+    def _give_up(self, failure: Failure) -> StreamResponse:
+        """Build the final event of a task whose actor stayed unavailable, as when no worker became free."""
+        # The sender of a first message has no context ID yet, and retries with the same message ID.
+        is_new_message = len(self._history) == 1 and not self._task.path
+        self._retryable = self._instance.is_from_message and is_new_message and not self._dispatched
+        return self._failed(replace(failure, reason=Reason.NOT_DELIVERED) if self._retryable else failure)
 
     def _failed(self, failure: Failure) -> StreamResponse:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)

@@ -17,8 +17,9 @@ from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.log import EventLog
 from kagent_apply.conversations.reader import OpenTask, TaskLimits, TaskReader
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import Instance
+from kagent_apply.model.instance import Instance, PreparedMember
 from kagent_apply.store.interface import StoreError
+from kagent_apply.store.tasks import IdleInstance
 from kagent_runtime.protocol import is_waiting
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -28,7 +29,7 @@ _COMMIT_PAUSE_SECONDS: Final = 0.02
 _RELEASE_SECONDS: Final = 2.0
 _CHECKS_PER_TIMEOUT: Final = 15
 _MAX_SUSPENSIONS: Final = 16
-"""Half of the threads of `Actors`, so that the others can wake actors."""
+"""Half of the threads that `Actors` has for suspending, so that the others can make room."""
 _SUSPEND_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
 
 
@@ -39,7 +40,7 @@ class Scheduler:
         self._log, self._tasks, self._actors, self._limits = log, log.tasks, actors, limits
         self._readers: dict[int, TaskReader] = {}
         self._loops: list[asyncio.Task[None]] = []
-        self._suspensions: set[asyncio.Task[None]] = set()
+        self._suspensions: set[asyncio.Task[bool]] = set()
 
     def start(self) -> None:
         """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
@@ -79,6 +80,17 @@ class Scheduler:
             context.run(trace_context.attach, trace_context.get_current())
             reader = self._readers[key] = context.run(TaskReader, task, self._log, self._actors, self._limits)
             reader.running.add_done_callback(lambda _: self._remove(key, reader))
+
+    async def make_room(self, member: PreparedMember) -> bool:
+        """Suspend the first idle instance whose workers `member` could use. Return False if there is none."""
+        for idle in await asyncio.to_thread(self._tasks.list_idle):
+            shares_pool = await asyncio.to_thread(self._actors.shares_pool, idle.agent, idle.revision, member)
+            if shares_pool and not self._log.closed:
+                job = self._start_suspension(idle)
+                await asyncio.wait([job])
+                if not job.cancelled() and job.result():  # A shutdown cancels it.
+                    return True
+        return False
 
     def _remove(self, key: int, reader: TaskReader) -> None:
         if self._readers.get(key) is reader:
@@ -125,36 +137,41 @@ class Scheduler:
     async def _suspend_idle(self) -> None:
         """Start suspending idle instances. Each gets its own job, so that a slow one delays no other."""
         limits = self._limits
-        seconds = limits.idle_timeout, limits.lease_seconds, limits.approval_seconds
-        while claimed := await asyncio.to_thread(self._tasks.claim_idle, *seconds):
-            job = asyncio.create_task(self._suspend_under_lease(*claimed))
-            self._suspensions.add(job)
-            job.add_done_callback(self._suspensions.discard)
+        for idle in await asyncio.to_thread(
+            self._tasks.list_idle, limits.idle_timeout, limits.approval_seconds
+        ):
+            self._start_suspension(idle)
             if len(self._suspensions) >= _MAX_SUSPENSIONS:
                 await asyncio.wait(self._suspensions, return_when=asyncio.FIRST_COMPLETED)
 
-    async def _suspend_under_lease(self, instance: Instance, paths: list[str]) -> None:
-        limits = self._limits
-        suspending = asyncio.create_task(self._suspend(instance, paths))
-        try:
-            while not (await asyncio.wait([suspending], timeout=limits.lease_seconds / 3))[0]:
-                await asyncio.to_thread(self._tasks.renew_idle, instance.id, limits.lease_seconds)
-            suspended = paths if suspending.result() else None
-            await asyncio.to_thread(
-                self._tasks.release_idle, instance.id, limits.idle_timeout, suspended, limits.approval_seconds
-            )
-        except Exception as error:  # The lease expires, and the instance is claimed again.
-            _SUSPEND_FAILURES.report(error)
-        finally:
-            suspending.cancel()
+    def _start_suspension(self, idle: IdleInstance) -> asyncio.Task[bool]:
+        job = asyncio.create_task(self._suspend_under_lease(idle))
+        self._suspensions.add(job)
+        job.add_done_callback(self._suspensions.discard)
+        return job
 
-    async def _suspend(self, instance: Instance, paths: list[str]) -> bool:
-        if self._limits.whole_instances and "" not in paths:
-            return True  # These sub-agents are listed again when the root agent becomes idle.
-        succeeded = True
-        for path in paths:
+    async def _suspend_under_lease(self, idle: IdleInstance) -> bool:
+        """Suspend an instance's actors, and return whether all of them were suspended."""
+        lease_seconds, suspended = self._limits.lease_seconds, False
+        with _SUSPEND_FAILURES:  # After an error, the lease expires, and the instance is claimed again.
+            instance = await asyncio.to_thread(self._tasks.claim_idle, idle, lease_seconds)
+            if instance is None:
+                return False
+            suspending = asyncio.create_task(self._suspend(instance))
             try:
-                await self._actors.suspend(instance, path)
+                while not (await asyncio.wait([suspending], timeout=lease_seconds / 3))[0]:
+                    await asyncio.to_thread(self._tasks.renew_idle, instance.id, lease_seconds)
+            finally:
+                suspending.cancel()
+            suspended = suspending.result()
+            await asyncio.to_thread(self._tasks.release_idle, idle, suspended=suspended)
+        return suspended
+
+    async def _suspend(self, instance: Instance) -> bool:
+        succeeded = True
+        for member in instance.members:
+            try:
+                await self._actors.suspend(instance, member.path)
             except DriverError as error:
                 succeeded = False
                 _LOGGER.warning(

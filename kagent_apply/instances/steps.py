@@ -29,7 +29,7 @@ from kagent_apply.errors import ApplyError
 from kagent_apply.instances.errors import checkpoints_unsupported_error, templates_not_ready_error
 from kagent_apply.instances.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
 from kagent_apply.instances.lease import Clock, HeldLease, LeaseLostError, OperationLimits
-from kagent_apply.instances.workers import start_together
+from kagent_apply.instances.workers import MakeRoom, making_room, start_together
 from kagent_apply.model import lifecycle
 from kagent_apply.model.errors import (
     ActorGoneError,
@@ -107,6 +107,9 @@ def create(context: StepContext) -> Instance:
     for member in _leaves_first(context):
         actors[member.path] = _require_alive(member, _ensure_actor(context, member))
     context.record(_with_progress(context, MemberProgress.CREATED, actors))
+    # Only an accepted message starts these actors, so a refused or abandoned one never takes a worker.
+    if context.instance.is_from_message:
+        return context.finish()
     _start_actors(context, actors)
     return context.finish(MemberProgress.RUNNING)
 
@@ -211,6 +214,7 @@ class StepContext:
     on_event: OnEvent
     is_preempted: Callable[[], bool]
     drain_tasks: DrainTasks
+    make_room: MakeRoom
 
     @property
     def instance(self) -> Instance:
@@ -517,8 +521,9 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
         call = partial(context.driver.suspend, restricted[path])
         _call_existing(context, members[path], Phase.SUSPEND, call)
 
+    start_with_room = making_room(start, context.revision, context.make_room)
     try:
-        start_together(restricted, start, release, context.clock, context.limits.concurrent_starts)
+        start_together(restricted, start_with_room, release, context.clock, context.limits.concurrent_starts)
     except PoolFullError as error:
         # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:

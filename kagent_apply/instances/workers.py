@@ -18,6 +18,7 @@ from typing import Final
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.instances.lease import MAX_CONCURRENT_STARTS, Clock
 from kagent_apply.model.errors import DriverError, PoolFullError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -38,6 +39,33 @@ _PARTLY_STARTED_WAIT_SECONDS: Final = 60.0
 _UNSTARTED_WAIT_SECONDS: Final = 1.0
 
 _MAX_JITTER_SECONDS: Final = 1.0
+
+MakeRoom = Callable[[PreparedMember], bool]
+"""Suspends one idle instance whose workers a sandbox could use. Returns False if there is none."""
+
+
+def making_room(
+    start: Callable[[str], Actor], revision: PreparedRevision, make_room: MakeRoom
+) -> Callable[[str], Actor]:
+    """Wrap the `start` of `start_together`, so that it suspends idle instances while the pool is full."""
+    members = {member.path: member for member in revision.members}
+    lock, suspensions = Lock(), 0
+
+    def start_with_room(path: str) -> Actor:
+        nonlocal suspensions
+        while True:
+            seen = suspensions
+            try:
+                return start(path)
+            except PoolFullError:
+                with lock:
+                    # The actors start concurrently, and one suspension may have made room for them all.
+                    if suspensions == seen:
+                        if not make_room(members[path]):
+                            raise
+                        suspensions += 1
+
+    return start_with_room
 
 
 def start_together(

@@ -40,6 +40,7 @@ class Reason(StrEnum):
     TASK_IN_PROGRESS = "TASK_IN_PROGRESS"
     INPUT_REQUIRED = "INPUT_REQUIRED"
     TASK_FINISHED = "TASK_FINISHED"
+    NOT_DELIVERED = "NOT_DELIVERED"
     MESSAGE_ID_USED = "MESSAGE_ID_USED"
     UNSUPPORTED_CONTENT = "UNSUPPORTED_CONTENT"
 
@@ -106,7 +107,7 @@ class DriverUnavailableError(DriverError):
 
 
 class PoolFullError(DriverUnavailableError):
-    """An actor could not start, because no Substrate worker has room for it."""
+    """An actor could not start, because no Substrate worker has room for it, or `--max-actors` is reached."""
 
 
 class DriverDeniedError(DriverError):

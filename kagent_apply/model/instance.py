@@ -14,6 +14,9 @@ from typing import Any, Final
 _AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
 _PLACEHOLDER_IMAGE: Final = re.compile(r"([\w./:-]+)@sha256:0{64}")
 
+FIRST_MESSAGE_PREFIX: Final = "a2a-"
+"""With a SHA-256 digest, this forms the `request_id` of an instance that a first message creates."""
+
 RandomBytes = Callable[[int], bytes]
 """A secure random source, such as `secrets.token_bytes`."""
 
@@ -257,6 +260,11 @@ class Instance:
     def member(self, path: str) -> Member:
         """Return the record of the actor at a sub-agent path, which must exist. The top agent's is empty."""
         return next(member for member in self.members if member.path == path)
+
+    @property
+    def is_from_message(self) -> bool:
+        """Whether the instance was created for a message to its agent's address."""
+        return re.fullmatch(FIRST_MESSAGE_PREFIX + "[0-9a-f]{64}", self.request_id) is not None
 
     @property
     def authority(self) -> str:

@@ -132,7 +132,12 @@ def open_session(
             stack.enter_context(logging_to(log, "info", "text"))
             token, tokens = _write_token(directory)
             settings = Settings(
-                listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0
+                listen="127.0.0.1:0",
+                state=directory,
+                secrets=secrets_file,
+                tokens=tokens,
+                drain=0,
+                max_actors=0,
             ).model_copy(update={"model": conversation.model, "base_url": conversation.base_url})
             server = stack.enter_context(serve(settings, preview=preview, mcp_servers=servers))
             _LOGGER.info("ready on %s", server.address)

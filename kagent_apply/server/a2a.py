@@ -20,7 +20,7 @@ from kagent_apply.conversations.conversations import Conversations, read_card, v
 from kagent_apply.instances.errors import OperationError, from_not_served
 from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import FieldViolation, Reason, StatusCode
-from kagent_apply.model.instance import AgentAddress, AgentName, Instance, InstanceName
+from kagent_apply.model.instance import FIRST_MESSAGE_PREFIX, AgentAddress, AgentName, Instance, InstanceName
 from kagent_apply.revisions.status import NotServed, Revisions
 from kagent_apply.server.a2a_access import SHARE_HEADER, ConversationAccess, read_address
 from kagent_apply.server.auth.model import Caller, Verb
@@ -28,7 +28,16 @@ from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
 from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
 from kagent_apply.server.rpc import Incoming, RpcContext, RpcMethod
 from kagent_apply.store.tasks import CallerTasks
-from kagent_runtime.protocol import AFTER_HEADER, SENDER_KEY, TERMINAL_STATES, TRANSCRIPT_EXTENSION
+from kagent_runtime.protocol import (
+    AFTER_HEADER,
+    SENDER_KEY,
+    TRANSCRIPT_EXTENSION,
+    WAITING_STATES,
+    is_final,
+    is_waiting,
+    is_whole_artifact,
+    read_failure,
+)
 
 A2A: Final = a2a.DESCRIPTOR.services_by_name["A2AService"]
 
@@ -61,7 +70,7 @@ _WRONG_VERSION: Final = RpcFailure(
     "FAILED_PRECONDITION",
     Reason.VERSION_NOT_SUPPORTED,
     "the requested A2A version is not supported",
-    f"use a client for A2A {PROTOCOL_VERSION}",
+    f"use A2A {PROTOCOL_VERSION}, or the JSON-RPC methods of A2A 0.3",
 )
 _FINISHED: Final = RpcFailure(
     "FAILED_PRECONDITION",
@@ -111,21 +120,31 @@ class A2AHandlers:
     async def send(self, request: a2a.SendMessageRequest, call: RpcContext) -> a2a.SendMessageResponse:
         """Start or answer a task, and wait for it to finish or pause unless `return_immediately` is set."""
         instance, task = await self._submit(request, call)
-        if not request.configuration.return_immediately:
+        if not request.configuration.return_immediately and task.status.state not in WAITING_STATES:
             task = await self.conversations.wait(instance, task.id)
+        failure = read_failure(task.status)
+        if failure and failure.reason == Reason.NOT_DELIVERED:
+            raise RpcError(
+                RpcFailure("UNAVAILABLE", Reason.NOT_DELIVERED, failure.message, failure.hint, retry_after=1)
+            )
         return a2a.SendMessageResponse(task=apply_history_length(task, request.configuration))
 
     async def stream(self, request: a2a.SendMessageRequest, call: RpcContext) -> None:
         """Start or answer a task, and stream its events until it finishes or pauses."""
         instance, task = await self._submit(request, call)
         after = await self.conversations.position(instance, request.message)
+        if after is None:  # The answer was unclear, and `task` repeats the question.
+            await call.incoming.write(
+                a2a.StreamResponse(task=apply_history_length(task, request.configuration))
+            )
+            return
         async with aclosing(self.conversations.follow(instance, task.id, after=after)) as events:
             first = await anext(events)
             await call.incoming.write(
                 a2a.StreamResponse(task=apply_history_length(first.task, request.configuration))
             )
             # Without its own asyncio task, each event would resume all the calling coroutines too.
-            await asyncio.create_task(_write_events(events, call.incoming))
+            await asyncio.create_task(self._write_events(instance, task.id, events, call.incoming))
 
     async def subscribe(self, request: a2a.SubscribeToTaskRequest, call: RpcContext) -> None:
         """Stream an open task's current state, followed by its new events.
@@ -136,10 +155,12 @@ class A2AHandlers:
         after = _replay_position(call)
         instance = await self._authorize_task(call, request.tenant, request.id, Verb.GET)
         async with aclosing(self.conversations.follow(instance, request.id, after=after)) as events:
-            async for event in events:
-                if after is None and event.task.status.state in TERMINAL_STATES:
+            if after is None:
+                current = await anext(events)
+                if is_final(current):
                     raise RpcError(_FINISHED)
-                await call.incoming.write(event)
+                await call.incoming.write(current)
+            await self._write_events(instance, request.id, events, call.incoming)
 
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
         """Return a task's current state. Add its transcript if the `a2a-extensions` header requests it."""
@@ -172,14 +193,17 @@ class A2AHandlers:
     async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
         """Return the A2A agent card of an agent or instance, which describes it and how to reach it."""
         address, revisions = _read_address(call, request.tenant), call.dependencies.revisions
+        host = ",".join(call.incoming.header_values("host"))
         if isinstance(address, InstanceName):
             instance = await self.access.authorize(call, address, Verb.GET)
-            return self.endpoint.card(await self.conversations.card(instance), instance.agent, instance.id)
+            return self.endpoint.card(
+                await self.conversations.card(instance), instance.agent, instance.id, host
+            )
         await _authorize_agent(call, address, Verb.GET)
         revision = revisions.serving(_find_agent(revisions, address))
         if isinstance(revision, NotServed):
             raise from_not_served(revision)
-        return self.endpoint.card(read_card(revision), revision.agent)
+        return self.endpoint.card(read_card(revision), revision.agent, host=host)
 
     async def _submit(self, request: a2a.SendMessageRequest, call: RpcContext) -> tuple[Instance, a2a.Task]:
         _check_history_length(request.configuration.history_length)
@@ -192,6 +216,8 @@ class A2AHandlers:
         instance = await self.access.authorize(
             call, address, Verb.UPDATE, message.context_id, message.task_id
         )
+        if message.context_id and not message.task_id:
+            message.task_id = await self.conversations.find_answered_task(instance, message.message_id)
         if request.message.task_id and call.caller:  # The transcript shows who approved a call.
             request.message.metadata[SENDER_KEY] = call.caller.subject
         refusal = None
@@ -220,7 +246,7 @@ class A2AHandlers:
             namespace=address.namespace,
             harness=_find_agent(call.dependencies.revisions, address).harness,
             agent_template=address.name,
-            request_id=f"a2a-{digest}",
+            request_id=FIRST_MESSAGE_PREFIX + digest,
         )
         response = await self.create_instance(replace(call.incoming, decode=lambda: request), caller)
         return InstanceName(address.namespace, response.agent_instance.id)
@@ -228,10 +254,23 @@ class A2AHandlers:
     async def _authorize_task(self, call: RpcContext, tenant: str, task_id: str, verb: Verb) -> Instance:
         return await self.access.authorize(call, _read_address(call, tenant), verb, task_id=task_id)
 
+    async def _write_events(
+        self, instance: Instance, task_id: str, events: AsyncIterator[a2a.StreamResponse], incoming: Incoming
+    ) -> None:
+        """Stream events, and repeat the whole reply before the task ends or pauses, as kagent does.
 
-async def _write_events(events: AsyncIterator[a2a.StreamResponse], incoming: Incoming) -> None:
-    async for event in events:
-        await incoming.write(event)
+        Google ADK treats the earlier pieces as a preview, and keeps only the event with `last_chunk`.
+        """
+        sent_whole = []  # kagent's own runtimes already send such events.
+        async for event in events:
+            if event.HasField("artifact_update"):
+                if is_whole_artifact(event):
+                    sent_whole.append(event.artifact_update.artifact)
+            elif is_final(event) or is_waiting(event):
+                for whole in await self.conversations.repeat_artifacts(instance, task_id, event):
+                    if whole.artifact_update.artifact not in sent_whole:
+                        await incoming.write(whole)
+            await incoming.write(event)
 
 
 def _read_address(call: RpcContext, tenant: str) -> InstanceName | AgentAddress:

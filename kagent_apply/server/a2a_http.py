@@ -1,4 +1,4 @@
-"""An ASGI application that serves A2A v1 over JSON-RPC and REST, including agent cards.
+"""An ASGI application that serves agent cards, A2A 1.0 over JSON-RPC and REST, and A2A 0.3 over JSON-RPC.
 
 a2a-sdk's routes are not used: they cannot answer 401, 403 or 429, they log the content of invalid requests,
 and they keep a handler running after its client disconnects.
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-from a2a.types.a2a_pb2 import ListTasksResponse
+from a2a.types.a2a_pb2 import AgentCard, ListTasksResponse
 from a2a.utils.errors import A2A_REASON_TO_ERROR, JSON_RPC_ERROR_CODE_MAP
 from a2a.utils.proto_utils import parse_params
 from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
@@ -26,6 +26,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from kagent_apply.model.errors import Reason
+from kagent_apply.server import a2a_v03
 from kagent_apply.server.a2a import A2A, a2a_reason
 from kagent_apply.server.a2a_access import ID_HEADER, NAMESPACE_HEADER
 from kagent_apply.server.dispatch import Dispatcher
@@ -65,6 +66,7 @@ _HTTP_STATUSES: Final = {
     "UNAVAILABLE": 503,
     "DEADLINE_EXCEEDED": 504,
 }
+_OLD_VERSION_HEADERS: Final = (("a2a-version", "0.3"), ("a2a-version", "0.3.0"))
 _JSON_TYPES: Final = ("application/json", "application/a2a+json")
 _STREAM_HEADERS: Final = (
     (b"content-type", b"text/event-stream"),
@@ -91,7 +93,7 @@ _UNKNOWN_METHOD: Final = RpcFailure(
     "NOT_FOUND",
     Reason.CALL_NOT_SERVED,
     "unknown method or path",
-    f"use an A2A 1.0 client, and start from `/agents/NAMESPACE/NAME{_CARD_PATH}`",
+    f"use a client for A2A 1.0 or 0.3, and start from `/agents/NAMESPACE/NAME{_CARD_PATH}`",
 )
 _WRONG_TYPE: Final = RpcFailure(
     "INVALID_ARGUMENT",
@@ -160,7 +162,10 @@ class A2AHttpApp:
             return
 
         method, path = self._methods[name], f"/{A2A.full_name}/{name}"
-        decode = partial(_decode, method.request, documents, request)
+        is_discovery = request.method == "GET" and route in ("", _CARD_PATH)
+        if responder.old_method or is_discovery:  # The handlers know only A2A 1.0.
+            headers = [header for header in headers if header not in _OLD_VERSION_HEADERS]
+        decode = partial(_decode, method.request, documents, request, responder.old_method)
         incoming = Incoming(decode, headers, *describe_peer(scope), write=responder.write_event)
         with self._measure(path, system, headers) as outcome:
             try:
@@ -171,7 +176,10 @@ class A2AHttpApp:
                 outcome.code = error.failure.status
                 await responder.fail(path, error.failure)
             else:
-                await responder.finish(reply, cacheable=route == _CARD_PATH)
+                if is_discovery and isinstance(reply, AgentCard):
+                    await responder.send_card(reply)
+                else:
+                    await responder.finish(reply)
 
     def _check_origin(self, request: Request) -> None:
         """Reject requests made by web pages and, with `loopback_only`, those with a non-loopback Host.
@@ -190,6 +198,7 @@ def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
 
     The namespace and the ID or agent name are returned as `x-kagent-agent-instance-*` headers, as in gRPC.
     """
+    path = path.replace("//", "/")  # An agent's URL ends with a slash, and some clients add another.
     found = _TENANT_PREFIX.match(path) or _AGENT_PREFIX.match(path)
     if found is None:
         return [], path.rstrip("/")
@@ -213,12 +222,15 @@ async def _read_json(request: Request, max_bytes: int) -> Any:
 
 
 def _parse_json_rpc(body: Any, responder: _Responder) -> tuple[str, list[Any]]:
-    """Validate a JSON-RPC request, and return its method name and a list that holds its `params`."""
+    """Validate a JSON-RPC request, and return its A2A 1.0 method name and the documents for `_decode`."""
     if not isinstance(body, dict) or type(body.get("id")) not in (str, int):
         raise RpcError(_NOT_JSON_RPC)
     responder.call_id = body["id"]
     if body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
         raise RpcError(_NOT_JSON_RPC)
+    responder.old_method = a2a_v03.METHODS.get(body["method"])
+    if responder.old_method:
+        return responder.old_method.name, [body]
     if body["method"] not in _REST_ROUTES.values():
         raise RpcError(_UNKNOWN_METHOD)
     return body["method"], [body.get("params")]
@@ -231,9 +243,13 @@ def _parse_rest(verb: str, route: str, body: Any) -> tuple[str, list[Any]]:
     raise RpcError(_UNKNOWN_METHOD)
 
 
-def _decode(message_type: type[Message], documents: Sequence[Any], request: Request) -> Message:
+def _decode(
+    message_type: type[Message], documents: Sequence[Any], request: Request, old_method: a2a_v03.Method | None
+) -> Message:
     message = message_type()
     try:
+        if old_method:
+            return old_method.convert(old_method.request.model_validate(documents[0]))
         if request.method == "GET":
             parse_params(request.query_params, message)
         for document in documents:
@@ -242,7 +258,7 @@ def _decode(message_type: type[Message], documents: Sequence[Any], request: Requ
     except (ParseError, TypeError, ValueError, OverflowError, RecursionError):
         # The text of these errors quotes the request.
         text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
-        hint = "check the field types against the A2A 1.0 specification"
+        hint = f"check the field types against the A2A {'0.3' if old_method else '1.0'} specification"
         raise RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, text, hint)) from None
     return message
 
@@ -255,6 +271,7 @@ class _Responder:
     send: Send
     json_rpc: bool
     call_id: str | int | None = None
+    old_method: a2a_v03.Method | None = None
     streaming: bool = False
 
     async def while_connected(self, work: Coroutine[Any, Any, Message | None]) -> Message | None:
@@ -276,21 +293,26 @@ class _Responder:
             disconnect.cancel()
 
     async def write_event(self, message: Message) -> None:
-        await self._write_chunk(f"data: {self._encode_result(message)}\n\n")
+        if not (self.old_method and a2a_v03.is_omitted(message)):
+            await self._write_chunk(f"data: {self._encode_result(message)}\n\n")
 
-    async def finish(self, reply: Message | None, *, cacheable: bool) -> None:
+    async def finish(self, reply: Message | None) -> None:
         if reply is None:
             await self._write_chunk("", last=True)
-            return
-        status, text, headers = 200, self._encode_result(reply), {}
-        if cacheable:
-            headers = {
-                "cache-control": "private, max-age=60",
-                "etag": f'"{hashlib.sha256(text.encode()).hexdigest()}"',
-            }
-            if self.request.headers.get("if-none-match") == headers["etag"]:
-                status, text = 304, ""
-        await self._respond(status, text, headers)
+        else:
+            await self._respond(200, self._encode_result(reply), {})
+
+    async def send_card(self, card: AgentCard) -> None:
+        """Send the card from which clients start, with the fields of both A2A versions."""
+        # Google ADK refuses a card that names another origin, so only the extended card lists gRPC.
+        for interface in list(card.supported_interfaces):
+            if interface.protocol_binding == "GRPC":
+                card.supported_interfaces.remove(interface)
+        status, text = 200, json.dumps(a2a_v03.encode_card(card))
+        etag = f'"{hashlib.sha256(text.encode()).hexdigest()}"'
+        if self.request.headers.get("if-none-match") == etag:
+            status, text = 304, ""
+        await self._respond(status, text, {"cache-control": "private, max-age=60", "etag": etag})
 
     async def fail(self, path: str | None, failure: RpcFailure) -> None:
         reason = a2a_reason(path, failure)
@@ -309,7 +331,9 @@ class _Responder:
         else:
             error = {"code": status, "status": failure.status, "message": failure.text, "details": details}
             text = json.dumps({"error": error})
-        if self.streaming:
+        # A client for A2A 0.3 that asked for a stream can read an error only as an event.
+        expects_event = self.old_method and A2A.methods_by_name[self.old_method.name].server_streaming
+        if self.streaming or (expects_event and status == 200):
             await self._write_chunk(f"event: error\ndata: {text}\n\n", last=True)
             return
         headers = {"retry-after": str(math.ceil(failure.retry_after))} if failure.retry_after else {}
@@ -318,7 +342,7 @@ class _Responder:
         await self._respond(status, text, headers)
 
     def _encode_result(self, message: Message) -> str:
-        document = MessageToDict(message)
+        document = a2a_v03.encode_result(message) if self.old_method else MessageToDict(message)
         if isinstance(message, ListTasksResponse):  # The specification requires these fields, even if empty.
             document = {"tasks": [], "nextPageToken": "", "pageSize": 0, "totalSize": 0} | document
         return self._envelope(result=document) if self.json_rpc else json.dumps(document)

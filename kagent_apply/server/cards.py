@@ -18,6 +18,8 @@ from kagent_runtime.protocol import AFTER_HEADER
 PROTOCOL_VERSION: Final = "1.0"
 REPLAY_EXTENSION: Final = "urn:kagent-gitops:a2a:replay:v1"
 
+_HTTP_INTERFACES: Final = (("JSONRPC", PROTOCOL_VERSION), ("HTTP+JSON", PROTOCOL_VERSION), ("JSONRPC", "0.3"))
+_HOST: Final = re.compile(r"[-\w.:\[\]]+", re.ASCII)
 _WILDCARD_HOST: Final = re.compile(r"(?<![^/])(?:0\.0\.0\.0|\[::\])(?=:)")
 
 
@@ -32,10 +34,11 @@ class PublicEndpoint:
     grpc_port: int
     http_url: str
 
-    def card(self, rendered: AgentCard, agent: AgentName, instance_id: str = "") -> AgentCard:
+    def card(self, rendered: AgentCard, agent: AgentName, instance_id: str = "", host: str = "") -> AgentCard:
         """Return a copy of a rendered A2A agent card that directs clients to an agent, or its instance.
 
         The card's addresses, capabilities and authentication schemes are replaced with the server's.
+        `host` is the Host header of the request for the card, if that came over HTTP.
         """
         card = AgentCard()
         card.CopyFrom(rendered)
@@ -54,20 +57,26 @@ class PublicEndpoint:
         )
         card.capabilities.extensions.add(uri=approvals.EXTENSION, description="Approval of tool calls.")
         card.capabilities.extensions.add(uri=usage.EXTENSION, description="Token usage of each task.")
-        self._add_interfaces(card, f"{agent.namespace}/{instance_id or agent.agent_template}")
+        self._add_interfaces(card, f"{agent.namespace}/{instance_id or agent.agent_template}", host)
         self._add_security(card)
         return card
 
-    def _add_interfaces(self, card: AgentCard, tenant: str) -> None:
-        settings, add = self.settings, card.supported_interfaces.add
+    def _find_http_base(self, host: str) -> str:
+        settings = self.settings
+        if settings.advertise_http:
+            return settings.advertise_http.rstrip("/")
+        # The client may know us as `localhost` or by a forwarded port, and may refuse any other origin.
+        if _HOST.fullmatch(host):
+            return f"{self.http_url.partition(':')[0]}://{host}"
         # A server for remote clients must not send them to an HTTP port that is only on loopback.
         hidden = is_loopback_address(settings.http_listen) and not is_loopback_address(settings.listen)
-        if settings.advertise_http or not hidden:
-            base = settings.advertise_http.rstrip("/") or _replace_wildcard(self.http_url)
-            for binding in ("JSONRPC", "HTTP+JSON"):
-                add(
-                    url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=PROTOCOL_VERSION
-                )
+        return "" if hidden else _replace_wildcard(self.http_url)
+
+    def _add_interfaces(self, card: AgentCard, tenant: str, host: str) -> None:
+        settings, add = self.settings, card.supported_interfaces.add
+        if base := self._find_http_base(host):
+            for binding, version in _HTTP_INTERFACES:
+                add(url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=version)
         bound = f"{settings.listen.rpartition(':')[0]}:{self.grpc_port}"
         address = settings.advertise_grpc or _replace_wildcard(bound)
         add(url=address, protocol_binding="GRPC", protocol_version=PROTOCOL_VERSION, tenant=tenant)

@@ -29,7 +29,7 @@ from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, open_repository
 from kagent_apply.revisions.preview import Preview
 from kagent_apply.revisions.reader import CommitReader
@@ -154,6 +154,10 @@ def _build_components(
         index.refresh()
     revisions = backend.label_revisions(preview or index)
     tasks = instrument_store(TaskStore(database.database), metrics, NoOpTracer())  # Polls would flood traces.
+
+    def make_room(member: PreparedMember) -> bool:
+        return run_on_loop(conversations.make_room(member))
+
     operations = Operations(
         store,
         revisions,
@@ -161,15 +165,15 @@ def _build_components(
         limits=OperationLimits(step_timeout=settings.substrate_timeout),
         on_event=reporter.on_operation,
         drain_tasks=tasks.drain,
+        make_room=make_room,
         catch_up=None if preview else index.catch_up,
     )
     actors = Actors(
-        store, drivers, timeout=settings.substrate_timeout, whole_instances=backend.has_worker_pool
+        store, drivers, make_room, timeout=settings.substrate_timeout, has_pools=backend.has_worker_pool
     )
     task_limits = TaskLimits(
         idle_timeout=backend.idle_seconds if settings.idle_timeout is None else settings.idle_timeout,
         approval_seconds=backend.approval_seconds,
-        whole_instances=backend.has_worker_pool,
     )
     conversations = Conversations(tasks, store, actors, task_limits, reporter.on_task)
     checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)

@@ -140,6 +140,9 @@ class Settings(BaseModel):
     base_url: BaseUrl = _local("", "URL", "Use this OpenAI-compatible endpoint for every agent.")
     commands: Path | None = _local(None, "FILE", "YAML file that maps images to local commands.")
     echo: bool = _local(False, "", "Replace every agent with one that echoes messages.")
+    max_actors: Annotated[int, Field(ge=0)] | None = _local(
+        None, "N", "Running agents and Dedicated sub-agents; 0 is unlimited. Default: 8, or 0 with --echo."
+    )
 
     substrate: BackendAddress = _substrate(
         EMBEDDED, "ADDRESS", "dns:///HOST:PORT, or `embedded` for the local backend."

@@ -6,7 +6,7 @@ tasks in key order.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import Any, Final, NamedTuple
@@ -17,6 +17,7 @@ from sqlalchemy import (
     Executable,
     bindparam,
     case,
+    exists,
     func,
     insert,
     or_,
@@ -24,7 +25,14 @@ from sqlalchemy import (
     update,
 )
 
-from kagent_apply.model.instance import AgentAddress, Instance, LifecycleStatus, State, admits_messages
+from kagent_apply.model.instance import (
+    AgentAddress,
+    AgentName,
+    Instance,
+    LifecycleStatus,
+    State,
+    admits_messages,
+)
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY
 from kagent_apply.store.interface import LeaseRequest
@@ -38,6 +46,7 @@ from kagent_apply.store.schema import (
     Now,
     listing_key,
     message_key,
+    read_agent,
     read_instance,
 )
 
@@ -102,6 +111,15 @@ class StoredTask(NamedTuple):
     stop: str | None = None
     lost: bool = False
     result: bytes | None = None
+
+
+class IdleInstance(NamedTuple):
+    """An instance whose actors may be running without a task. `used_at` is a Unix time in seconds."""
+
+    id: str
+    agent: AgentName
+    revision: str
+    used_at: float
 
 
 class CallerTasks(NamedTuple):
@@ -215,6 +233,28 @@ _LEASE_DUE: Final = select(TASK.c.key).where(
 )
 _IS_SUSPENDING: Final = select(INSTANCE.c.id).where(_THE_INSTANCE, _SUSPENDING)
 
+_OWN_TASK: Final = TASK.c.instance == INSTANCE.c.id
+_LAST_TURN_AT: Final = (
+    select(func.coalesce(TASK.c.ended_at, TASK.c.held_until))
+    .where(_OWN_TASK, TASK.c.path == "")
+    .order_by(TASK.c.key.desc())
+    .limit(1)
+    .scalar_subquery()
+)
+_USED_AT: Final = case((INSTANCE.c.active_at < _LAST_TURN_AT, _LAST_TURN_AT), else_=INSTANCE.c.active_at)
+_HAS_QUESTION: Final = exists().where(_OWN_TASK, _OPEN, _WAITING)
+_IDLE: Final = select(
+    *INSTANCE.c["id", "namespace", "harness", "agent_template", "revision"], _USED_AT.label("used_at")
+).where(
+    INSTANCE.c.revision_key.is_not(None),  # Excludes deleted instances by using the index.
+    INSTANCE.c.state == State.READY.value,
+    INSTANCE.c.operation.is_(None),
+    INSTANCE.c.active_at.is_not(None),
+    ~exists().where(_OWN_TASK, _OPEN, ~_WAITING),
+)
+_UPDATE_INSTANCE: Final = update(INSTANCE).where(_THE_INSTANCE)
+_LEASE_IDLE: Final = _UPDATE_INSTANCE.values(suspending_until=_LEASE_END)
+
 
 @dataclass(frozen=True, slots=True)
 class TaskStore:
@@ -235,9 +275,10 @@ class TaskStore:
         rows = self._read(_FIND, instance_id=instance_id, member=path, task_id=task_id)
         return StoredTask(*rows[0]) if rows else None
 
-    def find_previous(self, instance_id: str, task: StoredTask) -> StoredTask | None:
-        """Look up the task before `task` in the same agent's conversation."""
-        rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=task.path, task_key=task.key)
+    def find_previous(self, instance_id: str, task: StoredTask | None) -> StoredTask | None:
+        """Look up the task before `task` in the same agent's conversation, or else the top agent's latest."""
+        path, key = (task.path, task.key) if task else ("", 2**63 - 1)
+        rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=path, task_key=key)
         return StoredTask(*rows[0]) if rows else None
 
     def find_open(self, key: int) -> MemberTask | None:
@@ -329,14 +370,19 @@ class TaskStore:
 
         return self.database.write(write)
 
-    def finish(self, holder: str, event: Event, status: Status, result: bytes) -> bool:
+    def finish(
+        self, holder: str, event: Event, status: Status, result: bytes, *, retryable: bool = False
+    ) -> bool:
         """Store a task's last event and result, and request cancellation of its sub-agents' tasks.
 
+        If the task is `retryable`, repeating its message starts a new task instead of returning this one.
         Return False if `holder` no longer has the task's lease.
         """
 
         def write(connection: Connection) -> bool:
             values = {"task_key": event.task, "owner": holder, "result": result, **status._asdict()}
+            if retryable:
+                values["message_key"] = f"task {event.task}".encode()  # The column is unique.
             row = connection.execute(_FINISH, values).first()
             if row is None:
                 return False
@@ -435,60 +481,47 @@ class TaskStore:
         """Release all task leases of `holder`, so that other replicas can take over immediately."""
         self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
 
-    def claim_idle(
-        self, idle_seconds: float, lease_seconds: float, approval_seconds: float = 0
-    ) -> tuple[Instance, list[str]] | None:
-        """Find and lease an instance whose idle actors should be suspended, or return None.
+    def list_idle(self, idle_seconds: float = 0, approval_seconds: float = 0) -> list[IdleInstance]:
+        """List the instances that have been idle for `idle_seconds`, in the order in which to suspend them.
 
-        Return the instance and the sub-agent paths of its actors that have been idle for `idle_seconds`.
-        `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
+        The longest idle come first, and those that wait for input last, because they may lose an MCP session.
         A task that waits for input counts as running for its first `approval_seconds`.
         """
-        due = SELECT_INSTANCE.where(
-            INSTANCE.c.revision_key.is_not(None),  # Excludes deleted instances by using the index.
-            INSTANCE.c.state == State.READY.value,
-            INSTANCE.c.operation.is_(None),
-            INSTANCE.c.active_at <= Now() - idle_seconds,
+        query = _IDLE.where(
             ~_SUSPENDING,
-        ).limit(1)
+            Now() - idle_seconds >= _USED_AT,
+            ~_HAS_QUESTION.where(TASK.c.held_until > Now() - approval_seconds),
+        ).order_by(_HAS_QUESTION, "used_at")
+        rows = self.database.read(lambda connection: connection.execute(query).mappings().all())
+        return [IdleInstance(row["id"], read_agent(row), row["revision"], row["used_at"]) for row in rows]
 
-        def write(connection: Connection) -> tuple[Instance, list[str]] | None:
-            row = connection.execute(due.with_for_update(skip_locked=True)).mappings().first()
-            if row is None:
-                return None
-            lease = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
-            connection.execute(lease, {"instance_id": row["id"]})
-            idle = _seconds_idle(connection, row["id"], approval_seconds)
-            return read_instance(row), [path for path in idle if idle[path] >= idle_seconds]
+    def claim_idle(self, idle: IdleInstance, lease_seconds: float) -> Instance | None:
+        """Lease an instance to suspend its actors. Return None if it was used or claimed since it was listed.
 
-        return self.database.write(write) if self._read(due) else None
+        `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
+        """
+
+        def write(connection: Connection) -> Instance | None:
+            instance = _lock_if_unused(connection, idle)
+            values = {"instance_id": idle.id, "seconds": lease_seconds}
+            if instance and connection.execute(_LEASE_IDLE.where(~_SUSPENDING), values).rowcount:
+                return instance
+            return None
+
+        return self.database.write(write)
 
     def renew_idle(self, instance_id: str, lease_seconds: float) -> None:
         """Extend the lease that lets this replica suspend an instance's idle actors."""
-        statement = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
-        self._write(statement, instance_id=instance_id)
+        self._write(_LEASE_IDLE, instance_id=instance_id, seconds=lease_seconds)
 
-    def release_idle(
-        self,
-        instance_id: str,
-        idle_seconds: float,
-        suspended: Collection[str] | None,
-        approval_seconds: float = 0,
-    ) -> None:
-        """Release the lease for suspending an instance's idle actors, and schedule the next idle check.
-
-        `suspended` has the sub-agent paths of the suspended actors, or is None if suspending
-        failed.
-        """
+    def release_idle(self, idle: IdleInstance, *, suspended: bool) -> None:
+        """Release the lease of `claim_idle`. Unless all actors were `suspended`, the idle time restarts."""
 
         def write(connection: Connection) -> None:
-            awake = [
-                0.0 if suspended is None else seconds
-                for path, seconds in _seconds_idle(connection, instance_id, approval_seconds).items()
-                if path not in (suspended or ()) or seconds < idle_seconds
-            ]
-            values = {"suspending_until": None, "active_at": Now() - max(awake) if awake else None}
-            connection.execute(update(INSTANCE).where(INSTANCE.c.id == instance_id).values(values))
+            # A message that arrived meanwhile is about to wake the actors again.
+            active_at = None if suspended and _lock_if_unused(connection, idle) else Now()
+            statement = _UPDATE_INSTANCE.values(suspending_until=None, active_at=active_at)
+            connection.execute(statement, {"instance_id": idle.id})
 
         self.database.write(write)
 
@@ -562,14 +595,9 @@ def _request_stop(connection: Connection, keys: Sequence[int], stop: Stop) -> No
         connection.execute(statement, {"keys": keys})
 
 
-def _seconds_idle(connection: Connection, instance_id: str, approval_seconds: float) -> dict[str, float]:
-    """Lock an instance, and return each actor's idle time: the seconds since its last task or operation."""
-    instance = {"instance_id": instance_id}
+def _lock_if_unused(connection: Connection, idle: IdleInstance) -> Instance | None:
+    """Lock an instance so that no task can start. Return it, unless it was used since it was listed."""
+    instance = {"instance_id": idle.id}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
-    now = connection.execute(select(Now())).scalar_one()
-    is_unanswered = _WAITING & (TASK.c.held_until <= now - approval_seconds)
-    last_used = func.coalesce(TASK.c.ended_at, case((is_unanswered, TASK.c.held_until)), now)
-    query = select(TASK.c.path, func.max(last_used)).where(_OF_INSTANCE)
-    used = {found[0]: found[1] for found in connection.execute(query.group_by(TASK.c.path), instance)}
-    paths = [member.path for member in read_instance(row).members]
-    return {path: now - max(row["held_until"], used.get(path, 0)) for path in paths}
+    current = connection.execute(_IDLE.where(_THE_INSTANCE), instance).first()
+    return read_instance(row) if current and current.used_at == idle.used_at else None

@@ -18,6 +18,9 @@ from kagent_apply.revisions.index import local_path
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
 from kagent_apply.settings.model import Settings, find_exposed_listener, flag_name
 
+_MAX_PROCESSES: Final = 8
+"""The default of `--max-actors`. A kagent-runtime process takes up to about 100 MiB."""
+
 RUNTIME_LABEL: Final = "kagent.dev/runtime"
 """A label for instances whose image is replaced by a built-in runtime.
 
@@ -28,7 +31,7 @@ The value is `echo` for the echo agent, or `local` for kagent-runtime.
 class LocalBackend(Backend):
     """Runs actors of any target as processes on this machine."""
 
-    options = ("commands", "echo", "secrets", "model", "base_url", "mcp")
+    options = ("commands", "echo", "max_actors", "secrets", "model", "base_url", "mcp")
     health_message = "local processes"
 
     def __init__(self, settings: Settings) -> None:
@@ -64,7 +67,10 @@ class LocalBackend(Backend):
         """Create a driver that gives agents the user's models, API keys and MCP servers."""
         settings = self._settings
         overrides = RunOverrides(settings.model, settings.base_url, os.environ, context.mcp_servers)
-        options = LocalOptions(read_secrets(settings.secrets), context.tools_url, overrides)
+        max_actors = settings.max_actors
+        if max_actors is None:
+            max_actors = 0 if settings.echo else _MAX_PROCESSES  # Echo agents have no processes.
+        options = LocalOptions(read_secrets(settings.secrets), context.tools_url, overrides, max_actors)
         self._driver = open_local_driver(settings, context.directory, options)
         return self._driver
 

@@ -26,7 +26,13 @@ from kagent_apply.backends.local.echo import EchoRunner
 from kagent_apply.backends.local.processes import ProcessRunner
 from kagent_apply.backends.local.secrets import Secrets
 from kagent_apply.errors import ApplyError, describe_os_error
-from kagent_apply.model.errors import ActorGoneError, DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    PoolFullError,
+)
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.settings.model import Settings
 from kagent_render.common.net import Deadline
@@ -57,6 +63,9 @@ class Runner(Protocol):
     def is_running(self, name: ActorName) -> bool:
         """Return whether an actor was started and has not exited."""
 
+    def list_running(self) -> set[ActorName]:
+        """Return the actors for which `is_running` is true."""
+
     def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
         """Start an actor if needed. Return its address once it is ready, or None if it crashed."""
 
@@ -69,17 +78,19 @@ class Runner(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LocalOptions:
-    """Settings that the local backend passes to actors as environment variables.
+    """The local backend's limit, and the settings that it passes to actors as environment variables.
 
     Attributes:
         secrets: The Secrets that supply the actors' credentials.
         tools_url: The URL at which actors call their Dedicated sub-agents.
         overrides: A callback that returns variables to add or replace for an actor.
+        max_actors: How many actors may run at once, or 0 for any number.
     """
 
     secrets: Secrets = field(default_factory=Secrets)
     tools_url: str = ""
     overrides: Overrides | None = None
+    max_actors: int = 0
 
 
 def open_local_driver(settings: Settings, directory: Path, options: LocalOptions) -> LocalDriver:
@@ -119,6 +130,7 @@ class LocalDriver:
         self._members: dict[ActorName, PreparedMember] = {}
         self._locks: WeakValueDictionary[ActorName, threading.Lock] = WeakValueDictionary()
         self._guard = threading.Lock()
+        self._starting: set[ActorName] = set()
         self._is_closed = False
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:  # noqa: ARG002
@@ -129,6 +141,12 @@ class LocalDriver:
 
     def check(self, revision: PreparedRevision) -> None:
         """Reject a revision if any of its sandboxes cannot run on this machine or lacks a credential."""
+        if 0 < self._options.max_actors < len(revision.members):
+            raise DriverRejectedError(
+                f"the agent and its Dedicated sub-agents need {len(revision.members)} processes,"
+                f" but the local backend's limit is {self._options.max_actors}",
+                "raise the server's `--max-actors`",
+            )
         for member in revision.members:
             if self.uses_runtime(member):
                 _check_engine(member)
@@ -255,7 +273,19 @@ class LocalDriver:
         container = self._container(actor.name.atespace, member)
         with self._lock(actor.name, timeout) as deadline:
             self._require(actor)
-            return self._runner.start(actor.name, container, deadline)
+            limit = self._options.max_actors
+            with self._guard:
+                if limit and len(self._runner.list_running() | self._starting | {actor.name}) > limit:
+                    raise PoolFullError(
+                        f"the local backend is running its limit of {limit} agent(s)",
+                        "retry when a turn has ended, or raise the server's `--max-actors`",
+                    )
+                self._starting.add(actor.name)
+            try:
+                return self._runner.start(actor.name, container, deadline)
+            finally:
+                with self._guard:
+                    self._starting.remove(actor.name)
 
     def _container(self, namespace: str, member: PreparedMember) -> Container:
         """Return a sandbox's container, with its credentials and other local settings in its environment.

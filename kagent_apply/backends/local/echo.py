@@ -46,6 +46,10 @@ class EchoRunner:
         """Return whether an actor accepts messages."""
         return name in self._cards
 
+    def list_running(self) -> set[ActorName]:
+        """Return the actors that accept messages."""
+        return set(self._cards)
+
     def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route:  # noqa: ARG002
         """Accept messages for an actor."""
         self._cards[name] = container.environment.get(CARD_VARIABLE, "{}")

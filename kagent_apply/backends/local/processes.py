@@ -225,6 +225,10 @@ class ProcessRunner:
         process = self._processes.get(name)
         return process is not None and not process.ended.is_set()
 
+    def list_running(self) -> set[ActorName]:
+        """Return the actors that have a process."""
+        return {name for name in list(self._processes) if self.is_running(name)}
+
     def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
         """Start an actor's process if needed, and wait until its readiness probe succeeds."""
         if (process := self._processes.get(name)) is None or process.is_stopping or process.ended.is_set():

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Final
 
 from kagent_apply.backends.backend import Backend, Diagnoses, Diagnosis, DriverContext, ListPools
 from kagent_apply.backends.channels import Transport, open_async_channel
+from kagent_apply.backends.container import read_container
 from kagent_apply.backends.driver import ActorDriver, ClientTLS, Route
 from kagent_apply.backends.substrate import v1, v1alpha1
 from kagent_apply.backends.substrate.transport import GrpcTransport
@@ -16,7 +17,6 @@ from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.settings.model import Settings, flag_name
-from kagent_render.common.formats.yaml_reader import read_yaml
 
 _CONNECT_SECONDS: Final = 5.0
 _TLS_OPTIONS: Final = ("substrate_ca", "substrate_cert", "substrate_token")
@@ -119,7 +119,7 @@ def _check_worker_pools(revisions: Mapping[str, PreparedRevision], list_pools: L
         return
     available = [pool["metadata"].get("labels", {}) for pool in pools if pool["spec"].get("replicas")]
     selectors = {
-        tuple(_read_selector(member.manifest).items()): name
+        tuple(read_container(member.manifest).worker_labels.items()): name
         for name, revision in revisions.items()
         for member in revision.members
     }
@@ -150,8 +150,3 @@ async def _connect(route: Route) -> None:
         except TimeoutError:
             hint = "check `--substrate-router`, the `--substrate-*` certificates and the NetworkPolicies"
             raise ConfigError(f"cannot connect to `{route.target}`", hint) from None
-
-
-def _read_selector(manifest: bytes) -> dict[str, str]:
-    document: Any = read_yaml(manifest)[0].value
-    return dict(document["spec"]["workerSelector"]["matchLabels"])

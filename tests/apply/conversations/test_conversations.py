@@ -352,8 +352,9 @@ async def test_canceled_approval_is_not_mistaken_for_a_loss(h: Harness) -> None:
 async def test_waiting_approval_keeps_its_actor_awake(h: Harness) -> None:
     task = await h.ask("ask delete")
     await h.restart(idle_timeout=0.05, approval_seconds=600)
-    await until(lambda: h.suspended.count(CHILD) >= 3)
-    assert "" not in h.suspended
+    with patch.object(TaskStore, "list_idle", side_effect=h.tasks.list_idle) as checks:
+        await until(lambda: checks.call_count > 10)
+    assert not h.suspended
     await h.gateway.cancel(h.instance, task.id)
     await until(lambda: "" in h.suspended)
 
@@ -397,43 +398,36 @@ async def test_delivered_events_leave_memory_and_can_still_be_replayed(h: Harnes
 
 
 @with_harness
-async def test_only_idle_members_are_suspended(h: Harness) -> None:
+async def test_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None:
     await h.begin("wait")
     await h.replica(idle_timeout=0.1)
-    await until(lambda: h.suspended and not h.tasks.is_suspending(h.instance.id))
-    assert set(h.suspended) == {CHILD}
+    assert not h.tasks.list_idle()
     h.engine.gate.set()
-    await until(lambda: "" in h.suspended and not h.tasks.is_suspending(h.instance.id))
-    assert h.tasks.claim_idle(0, 60) is None
+    await until(lambda: h.suspended == ["", CHILD] and not h.tasks.is_suspending(h.instance.id))
+    assert not h.tasks.list_idle()
     await h.ask("again")
     await until(lambda: h.suspended.count("") == 2)
 
 
 @with_harness
-async def test_on_substrate_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None:
-    await h.begin("wait")
-    claimed: list[list[str]] = []
-    claim_idle = h.tasks.claim_idle
-
-    def record_claim(*args: float) -> object:
-        if claim := claim_idle(*args):
-            claimed.append(claim[1])
-        return claim
-
-    with patch.object(type(h.tasks), "claim_idle", staticmethod(record_claim)):
-        await h.replica(idle_timeout=0.1, whole_instances=True)
-        await until(lambda: claimed.count([CHILD]) >= 2)
-    assert not h.suspended
+async def test_instance_that_was_used_after_it_was_listed_is_not_suspended(h: Harness) -> None:
+    (idle,) = h.tasks.list_idle()
+    task = await h.begin("wait")
+    assert not h.tasks.claim_idle(idle, 60)
     h.engine.gate.set()
-    await until(lambda: set(h.suspended) == {"", CHILD})
+    await h.wait(task)
+    assert not h.tasks.claim_idle(idle, 60)
 
 
 @with_harness
 async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
-    assert h.tasks.claim_idle(0, 60)
+    (idle,) = h.tasks.list_idle()
+    assert h.tasks.claim_idle(idle, 60)
+    assert not h.tasks.claim_idle(idle, 60)
     with patch.object(TaskStore, "is_suspending", side_effect=h.tasks.is_suspending) as checks:
         task = await h.gateway.send(h.instance, message("hello"))
         await until(lambda: checks.call_count > 3)
     assert h.engine.started == []
-    h.tasks.release_idle(h.instance.id, 0, ["", CHILD])
+    h.tasks.release_idle(idle, suspended=True)
     assert outcome(await h.wait(task.id)) == "COMPLETED"
+    assert h.tasks.list_idle(), "the woken actors would never be suspended"

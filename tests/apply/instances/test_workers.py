@@ -266,7 +266,7 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
         instances = [_create(scenario.process(), number) for number in range(4)]
-        actors = Actors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT, whole_instances=True)
+        actors = Actors(scenario.store, lambda _: scenario.driver, lambda _: False, timeout=TIMEOUT)
 
         async def suspend(selected: list[Instance]) -> None:
             for instance in selected:
@@ -293,7 +293,7 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario:
         instance = _create(scenario.process())
-        actors = Actors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT, whole_instances=False)
+        actors = Actors(scenario.store, lambda _: scenario.driver, lambda _: False, timeout=TIMEOUT)
         before = set(control.actors)
 
         def begin_operation(*_: object) -> bool:

@@ -37,6 +37,10 @@ class RejectedError(Exception):
     """A failed call. Its text is the reason code."""
 
 
+def card_path(binding: str) -> str:
+    return "extendedAgentCard" if binding == "GRPC" else ".well-known/agent-card.json"
+
+
 def message(text: str) -> dict[str, Any]:
     return {"messageId": str(uuid.uuid4()), "role": "ROLE_USER", "parts": [{"text": text}]}
 

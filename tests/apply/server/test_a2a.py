@@ -32,7 +32,7 @@ from kagent_apply.server.dispatch import Dispatcher
 from kagent_apply.server.errors import deadline_exceeded
 from kagent_apply.server.listener import build_server
 from kagent_runtime.protocol import reply_text
-from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
+from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, card_path, message
 from tests.apply.server.serving import wait_until
 from tests.npm import npm_install
 from tests.support import TESTS, find_program, go_program
@@ -159,7 +159,7 @@ def test_python_sdk(agent: Agent, binding: str) -> None:
 
     async def converse() -> None:
         async with httpx.AsyncClient(headers=owner.headers, timeout=60, trust_env=False) as http:
-            card = await A2ACardResolver(http, owner.url).get_agent_card()
+            card = await A2ACardResolver(http, owner.url).get_agent_card(card_path(binding))
             validate_proto_required_fields(card)
             config = ClientConfig(
                 httpx_client=http,
@@ -184,7 +184,7 @@ def test_python_sdk(agent: Agent, binding: str) -> None:
 
 
 def _assert_converses(agent: Agent, *command: str, cwd: Path | None = None) -> None:
-    arguments = [*command, agent.caller("JSONRPC").url, TOKENS["ann"]]
+    arguments = [*command, agent.caller("JSONRPC").url + "/", TOKENS["ann"]]
     output = subprocess.check_output(arguments, cwd=cwd, text=True, timeout=120)
     replies = {"sent": "You said: one", "streamed": "You said: two", "stored": "You said: one"}
     assert [json.loads(line) for line in output.splitlines()] == [

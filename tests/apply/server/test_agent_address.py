@@ -18,7 +18,7 @@ from kagent_apply import Client, Settings, serve
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.protocol import reply_text
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
-from tests.apply.server.a2a_calls import BINDINGS, Caller, message
+from tests.apply.server.a2a_calls import BINDINGS, Caller, card_path, message
 from tests.apply.server.test_a2a import NAMESPACE, Agent, _write
 
 pytestmark = [pytest.mark.process, pytest.mark.parametrize("binding", BINDINGS)]
@@ -65,7 +65,7 @@ def test_sdk_holds_two_conversations(agent: Agent, binding: str) -> None:
                 grpc_channel_factory=grpc.aio.insecure_channel,
                 supported_protocol_bindings=[binding],
             )
-            card = await A2ACardResolver(http, ann.url).get_agent_card()
+            card = await A2ACardResolver(http, ann.url).get_agent_card(card_path(binding))
             async with ClientFactory(config).create(card) as client:
                 ids = {"a": "", "b": ""}
                 for text in "a1", "b1", "a2", "b2":

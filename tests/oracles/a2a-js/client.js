@@ -1,5 +1,5 @@
 // Holds a conversation through the JavaScript A2A SDK on each interface of an agent card.
-// Arguments: CARD_URL TOKEN. Prints one JSON line for each interface.
+// Arguments: AGENT_URL TOKEN. Prints one JSON line for each interface.
 import { ListTasksRequest, SendMessageRequest, TaskState } from "@a2a-js/sdk";
 import { ClientFactory, DefaultAgentCardResolver, JsonRpcTransportFactory, RestTransportFactory } from "@a2a-js/sdk/client";
 import { GrpcTransportFactory } from "@a2a-js/sdk/client/grpc";
@@ -18,7 +18,7 @@ async function converse(client) {
   const first = await client.sendMessage(request("one"), options);
   let streamed = "";
   for await (const { payload } of client.sendMessageStream(request("two"), options)) {
-    if (payload.$case === "artifactUpdate") streamed += text(payload.value.artifact);
+    if (payload.$case === "artifactUpdate") streamed = (payload.value.append ? streamed : "") + text(payload.value.artifact);
   }
   const held = await client.sendMessage(request("hold", { returnImmediately: true }), options);
   let canceled = false;
@@ -36,8 +36,9 @@ async function converse(client) {
   };
 }
 
-const card = await new DefaultAgentCardResolver({ fetchImpl: (target) => fetch(target, { headers }) }).resolve(`${url}/`);
+const cardResolver = new DefaultAgentCardResolver({ fetchImpl: (target) => fetch(target, { headers }) });
 for (const transport of [new JsonRpcTransportFactory(), new RestTransportFactory(), new GrpcTransportFactory()]) {
-  const client = await new ClientFactory({ transports: [transport] }).createFromAgentCard(card);
+  const path = transport.protocolName === "GRPC" ? "extendedAgentCard" : undefined;
+  const client = await new ClientFactory({ transports: [transport], cardResolver }).createFromUrl(url, path);
   console.log(JSON.stringify({ binding: transport.protocolName, ...(await converse(client)) }));
 }

@@ -40,6 +40,9 @@ func converse(ctx context.Context, client *a2aclient.Client) map[string]any {
 	streamed := ""
 	for event, err := range client.SendStreamingMessage(ctx, request("two")) {
 		if update, ok := must(event, err).(*a2a.TaskArtifactUpdateEvent); ok {
+			if !update.Append {
+				streamed = ""
+			}
 			streamed += text(update.Artifact)
 		}
 	}
@@ -71,7 +74,12 @@ func main() {
 	ctx := a2aclient.AttachServiceParams(context.Background(), a2aclient.ServiceParams{"authorization": {bearer}})
 	card := must(agentcard.DefaultResolver.Resolve(ctx, os.Args[1], agentcard.WithRequestHeader("Authorization", bearer)))
 	plaintext := a2agrpc.WithGRPCTransport(grpc.WithTransportCredentials(insecure.NewCredentials()))
+	// Only the extended card lists gRPC.
+	card = must(must(a2aclient.NewFromCard(ctx, card)).GetExtendedAgentCard(ctx, &a2a.GetExtendedAgentCardRequest{}))
 	for _, endpoint := range card.SupportedInterfaces {
+		if endpoint.ProtocolVersion != a2a.Version {
+			continue
+		}
 		single := *card
 		single.SupportedInterfaces = []*a2a.AgentInterface{endpoint}
 		result := converse(ctx, must(a2aclient.NewFromCard(ctx, &single, plaintext)))
