@@ -18,7 +18,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # .ci/install puts kube-apiserver, etcd, kustomize and helm here.
 export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
-.PHONY: help demo test lint test-integration test-pods upstream-crds docs generate golden bench lock proto clean
+.PHONY: help demo test lint test-integration test-clients test-pods upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
@@ -54,6 +54,9 @@ test: .venv/.ready ## Run the tests that need only Python packages and git
 # Most snapshots belong to unit tests, and reporting them as unused would take half a minute.
 test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes; TESTS=PATH selects some
 	$(PYTEST) -n $(WORKERS) --durations 30 --snapshot-disable-unused -m "process or server or oracle or slow" $(TESTS)
+
+test-clients: .venv/.ready ## Call an agent from Google ADK, CrewAI and other frameworks, each in its own environment
+	KAGENT_TEST_CLIENTS=1 $(BIN)/pytest tests/clients
 
 test-pods: .venv/.ready ## Build the images and test the manifests in Pods, on kind or a node from packages
 	tests/pods/run.sh

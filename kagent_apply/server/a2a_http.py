@@ -255,7 +255,7 @@ def _decode(
         for document in documents:
             if document is not None:
                 ParseDict({**document}, message, ignore_unknown_fields=True)
-    except (ParseError, TypeError, ValueError, OverflowError, RecursionError):
+    except (ParseError, KeyError, TypeError, ValueError, OverflowError, RecursionError):
         # The text of these errors quotes the request.
         text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
         hint = f"check the field types against the A2A {'0.3' if old_method else '1.0'} specification"

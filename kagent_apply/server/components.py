@@ -200,10 +200,6 @@ def _build_components(
         stack.callback(lambda: run_on_loop(probes.stop()))
     stack.callback(index.stop)
 
-    async def start_gateway() -> None:
-        await conversations.start()
-        await tools.start(tools_app(conversations))
-
     async def stop_gateway() -> None:
         await conversations.close()
         await tools.stop()
@@ -212,7 +208,8 @@ def _build_components(
     stack.callback(lambda: run_on_loop(stop_gateway()))
 
     def start() -> None:
-        run_on_loop(start_gateway())
+        run_on_loop(conversations.start())
+        run_on_loop(tools.start(tools_app(conversations)))
         if preview is None:
             threading.Thread(
                 target=index.run, args=(settings.poll_seconds,), name="revisions", daemon=True

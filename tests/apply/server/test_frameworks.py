@@ -1,0 +1,106 @@
+"""Test what agent frameworks need from cards, streams and approvals. tests/clients runs the real ones."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from kagent_apply import Settings, serve
+from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY
+from tests.apply.agents.assistant import commit_assistant
+from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message
+from tests.apply.server.test_a2a import RULES, TOKENS, _write
+
+pytestmark = pytest.mark.process
+
+
+@pytest.fixture(scope="module")
+def ann(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Caller]:
+    directory = tmp_path_factory.mktemp("frameworks")
+    tokens = [{"subject": name, "token": token} for name, token in TOKENS.items()]
+    settings = Settings(
+        repo=str(directory / "repo"),
+        state=directory / "state",
+        listen="127.0.0.1:0",
+        secrets=directory / "secrets.yaml",
+        tokens=_write(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
+        policy=_write(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": RULES}),
+    )
+    with commit_assistant(directory), serve(settings) as server:
+        yield Caller(server, "JSONRPC", "agent-team/assistant", {"authorization": f"Bearer {TOKENS['ann']}"})
+
+
+@pytest.mark.parametrize("path", ["", "/", "/.well-known/agent-card.json", "//.well-known/agent-card.json"])
+@pytest.mark.parametrize("host", ["localhost:9999", "[::1]:8083"])
+def test_card_has_only_the_origin_that_the_client_used(ann: Caller, path: str, host: str) -> None:
+    card = HTTP.get(ann.url + path, headers={**ann.headers, "host": host, "a2a-version": "0.3"}).json()
+    urls = {interface["url"] for interface in (card, *card["supportedInterfaces"])}
+    assert urls == {f"http://{host}/agents/agent-team/assistant"}
+
+
+def whole_reply(events: list[Any]) -> str:
+    update = events[-2]["artifactUpdate"]
+    assert (update["lastChunk"], update.get("append")) == (True, None)
+    (part,) = update["artifact"]["parts"]
+    return str(part["text"])
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_every_stream_ends_with_the_whole_reply(ann: Caller, binding: str) -> None:
+    caller = replace(ann, binding=binding)
+    paused = list(caller.stream("SendStreamingMessage", message=message("delete")))
+    assert whole_reply(paused) == "One moment."
+    task = paused[0]["task"]
+    watching = caller.stream("SubscribeToTask", id=task["id"])
+    next(watching)
+    answer = message("approve") | {"contextId": task["contextId"]}
+    answered = list(caller.stream("SendStreamingMessage", message=answer))
+    position = int(answered[-2]["artifactUpdate"]["metadata"][NUMBER_KEY])
+    resuming = replace(caller, headers={**ann.headers, AFTER_HEADER: str(position)})
+    for events in answered, watching, resuming.stream("SubscribeToTask", id=task["id"]):
+        assert whole_reply(list(events)) == "One moment.\n\nTurn 1: delete."
+
+
+def test_context_id_answers_only_clearly_and_only_once(ann: Caller) -> None:
+    def send(sent: dict[str, Any]) -> Any:
+        return ann.call("SendMessage", message=sent | {"contextId": first["contextId"]})["task"]
+
+    first = ann.call("SendMessage", message=message("delete"))["task"]
+    for text in "yes", "do not approve", "What is the time?":
+        assert "approved nothing" in str(send(message(text))["status"])
+    assert ann.call("GetTask", id=first["id"]) == first
+
+    answer, request = message("approve"), message("delete")
+    done = send(answer)
+    assert (done["id"], done["status"]["state"]) == (first["id"], "TASK_STATE_COMPLETED")
+    assert done["history"][-1]["metadata"] == {SENDER_KEY: "ann"}
+    assert send(answer) == done
+    second = send(request)
+    assert (send(answer), send(request)) == (done, second)
+    assert second["status"]["state"] == "TASK_STATE_INPUT_REQUIRED"
+
+
+def test_older_protocol_has_the_same_checks(ann: Caller) -> None:
+    def call(user: str, method: str, **params: Any) -> Any:
+        headers = {"authorization": f"Bearer {TOKENS.get(user, user)}", "a2a-version": "0.3"}
+        body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+        return json.loads(HTTP.post(ann.url, json=body, headers=headers).text.rpartition("data: ")[2])
+
+    sent = {"kind": "message", "messageId": "1", "role": "user", "parts": [{"kind": "text", "text": "delete"}]}
+    task = call("ann", "message/send", message=sent)["result"]
+    for user, reason in ("forged", "UNAUTHENTICATED"), ("outsider", "NOT_ALLOWED"), ("bob", "TASK_NOT_FOUND"):
+        for method in "message/send", "message/stream", "tasks/get", "tasks/cancel", "tasks/resubscribe":
+            assert error_reason(call(user, method, id=task["id"], message=sent | {"taskId": task["id"]})) == reason
+    for part, reason in (
+        ({"kind": "file", "file": {"uri": "https://example.com"}}, "UNSUPPORTED_CONTENT"),
+        ({"kind": "data", "data": {}, "metadata": {"data_part_compat": True}}, "INVALID_REQUEST"),
+        ({"kind": "text", "text": "x" * (1 << 20)}, "LIMIT_EXCEEDED"),
+    ):
+        assert error_reason(call("ann", "message/send", message=sent | {"parts": [part]})) == reason
+    push = {"pushNotificationConfig": {"url": "https://example.com"}}
+    assert error_reason(call("ann", "message/send", message=sent, configuration=push)) == "PUSH_NOT_SUPPORTED"
+    assert call("ann", "tasks/get", id=task["id"])["result"] == task

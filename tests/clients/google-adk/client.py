@@ -1,0 +1,48 @@
+"""Use the guide's snippet, which arrives on stdin, as a remote agent and as a tool."""
+
+import asyncio
+import json
+import sys
+
+from google.adk.agents import LlmAgent
+from google.adk.models import BaseLlm, LlmResponse
+from google.adk.runners import InMemoryRunner
+from google.genai import types
+
+
+class Delegator(BaseLlm):
+    """A model that passes the user's message to its tool, and repeats the result."""
+
+    async def generate_content_async(self, llm_request, stream=False):
+        last = llm_request.contents[-1].parts[-1]
+        if last.function_response:
+            part = types.Part(text=last.function_response.response["result"])
+        else:
+            part = types.Part.from_function_call(name="assistant", args={"request": last.text})
+        yield LlmResponse(content=types.ModelContent(part))
+
+
+async def converse(agent):
+    runner, replies = InMemoryRunner(agent), []
+    session = await runner.session_service.create_session(app_name=runner.app_name, user_id="ann")
+    for text in sys.argv[1:]:
+        reply = ""
+        async for event in runner.run_async(user_id="ann", session_id=session.id, new_message=types.UserContent(text)):
+            if event.error_message:
+                reply = f"error: {event.error_message}"
+            elif event.is_final_response() and event.content:
+                for part in event.content.parts:
+                    if not part.thought:
+                        reply += str(part.function_call.args) if part.function_call else part.text or ""
+        replies.append(reply)
+    print(json.dumps(replies))
+
+
+async def main():
+    snippet = {}
+    exec(sys.stdin.read(), snippet)
+    await converse(snippet["assistant"])
+    await converse(LlmAgent(name="parent", model=Delegator(model="delegator"), tools=[snippet["tool"]]))
+
+
+asyncio.run(main())
