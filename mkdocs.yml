@@ -61,6 +61,7 @@ nav:
   - guides/branches.md
 - Serve:
   - guides/serving.md
+  - guides/frameworks.md
   - guides/local-backend.md
   - guides/trial.md
   - guides/operating.md

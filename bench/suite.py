@@ -32,6 +32,7 @@ from bench.measure import (
     ratio_result,
     run,
 )
+from bench.questions import questions
 from bench.repositories import write_repository
 from bench.review import flux_review, nested_review
 from bench.turns import turns
@@ -305,6 +306,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "test": fifty_cases,
     "turns": turns,
     "wake": wake,
+    "questions": questions,
     "fork": forks,
     "create": service_suite.create,
     "leaks": service_suite.leaks,

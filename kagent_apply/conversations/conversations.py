@@ -323,11 +323,7 @@ class Conversations:
             except InvalidAnswerError as error:
                 if EXTENSION in message.metadata or not message.context_id:
                     raise _invalid(error.message, error.hint or "") from None
-                # Ask again. After an error, Google ADK would put this text before each later answer.
-                question = task.status.message
-                question.message_id = str(uuid4())
-                question.parts.insert(0, a2a_pb2.Part(text=_UNCLEAR_ANSWER))
-                return task
+                return _ask_again(task)
             new = Event(stored.key, event_number(event), event.SerializeToString())
             events = await asyncio.to_thread(self._tasks.events, stored.key)
             outcome = await asyncio.to_thread(
@@ -425,6 +421,19 @@ def _was_sent(answer: Message, task: Task) -> bool:
                 raise errors.message_id_used()
             return True
     return False
+
+
+def _ask_again(task: Task) -> Task:
+    """Turn a waiting task into the reply to an unclear answer. Nothing is stored.
+
+    This is no error, because Google ADK would then put the refused text before each later answer.
+    """
+    question = task.status.message
+    text = _UNCLEAR_ANSWER + "".join(part.text for part in question.parts)
+    question.message_id = str(uuid4())
+    del question.parts[:], task.artifacts[:]  # Clients show only the first part, or prefer an artifact.
+    question.parts.add(text=text)
+    return task
 
 
 def _answer_event(task: Task, answer: Message) -> StreamResponse:

@@ -107,6 +107,7 @@ def create(context: StepContext) -> Instance:
     for member in _leaves_first(context):
         actors[member.path] = _require_alive(member, _ensure_actor(context, member))
     context.record(_with_progress(context, MemberProgress.CREATED, actors))
+    actors = _restrict_actors(context, actors)
     # Only an accepted message starts these actors, so a refused or abandoned one never takes a worker.
     if context.instance.is_from_message:
         return context.finish()
@@ -133,7 +134,7 @@ def resume(context: StepContext) -> Instance:
     """Set the actors' egress policies and start them."""
     actors = _require_actors(context)
     context.issue(context.instance.members)
-    _start_actors(context, actors)
+    _start_actors(context, _restrict_actors(context, actors))
     return context.finish(MemberProgress.RUNNING)
 
 
@@ -497,16 +498,22 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
     return actor
 
 
-def _start_actors(context: StepContext, actors: Actors) -> None:
-    """Set the actors' egress policies and start them. If there are too few workers, suspend them all."""
-    members = {member.path: member for member in _leaves_first(context) if member.path in actors}
+def _restrict_actors(context: StepContext, actors: Actors) -> Actors:
+    """Set the actors' egress policies, and return the actors with each sub-agent before its parent."""
     restricted: Actors = {}
-    for path, member in members.items():
-        call = partial(context.driver.restrict, actors[path], context.prepared_member(member))
-        restricted[path] = _call_existing(context, member, Phase.RESTRICT, call)
+    for member in _leaves_first(context):
+        if member.path in actors:
+            call = partial(context.driver.restrict, actors[member.path], context.prepared_member(member))
+            restricted[member.path] = _call_existing(context, member, Phase.RESTRICT, call)
+    return restricted
+
+
+def _start_actors(context: StepContext, actors: Actors) -> None:
+    """Start actors that have their egress policies. If there are too few workers, suspend them all."""
+    members = {member.path: member for member in context.instance.members}
 
     def start(path: str) -> Actor:
-        call = partial(context.driver.resume, restricted[path])
+        call = partial(context.driver.resume, actors[path])
         running = _call_existing(context, members[path], Phase.RESUME, call)
         if running.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker):
             # A start that is too slow counts as a crash, so one crash does not show that the agent is broken.
@@ -518,12 +525,12 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
         return running
 
     def release(path: str) -> None:
-        call = partial(context.driver.suspend, restricted[path])
+        call = partial(context.driver.suspend, actors[path])
         _call_existing(context, members[path], Phase.SUSPEND, call)
 
     start_with_room = making_room(start, context.revision, context.make_room)
     try:
-        start_together(restricted, start_with_room, release, context.clock, context.limits.concurrent_starts)
+        start_together(actors, start_with_room, release, context.clock, context.limits.concurrent_starts)
     except PoolFullError as error:
         # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:

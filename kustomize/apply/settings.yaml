@@ -20,5 +20,7 @@ substrate-cert: /etc/kagent-apply/substrate/client.pem
 oidc-issuer: https://issuer.example.com
 oidc-audiences: kagent-apply
 policy: /etc/kagent-apply/settings/policy.yaml
+# Choose a retention. Without one, every conversation is kept.
+# delete-idle-after: 30d
 drain: 25
 log-format: json

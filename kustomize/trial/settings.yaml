@@ -3,3 +3,6 @@ cluster: true
 cluster-writes: nothing
 state: /var/lib/kagent-apply
 tokens: /tmp/tokens.yaml
+# The Pod has 1 GiB of memory and 2 GiB of disk.
+max-actors: 4
+delete-idle-after: 24h

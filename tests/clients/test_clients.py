@@ -69,7 +69,6 @@ def assert_separate_conversations(replies: list[str]) -> None:
 def test_google_adk(environment: dict[str, str]) -> None:
     (snippet,) = code_blocks(read_page("docs/guides/frameworks.md"), "python")
     as_agent, as_tool = run_client("google-adk", environment, snippet.text)
-    print(as_agent, as_tool)
     assert_one_conversation(as_agent)
     assert_separate_conversations(as_tool)
 
@@ -77,7 +76,6 @@ def test_google_adk(environment: dict[str, str]) -> None:
 @pytest.mark.parametrize("name", ["a2a-0.3", pytest.param("agent-framework", marks=LARGE)])
 def test_with_and_without_streaming(name: str, environment: dict[str, str]) -> None:
     sent, streamed = run_client(name, environment)
-    print(sent, streamed)
     assert_one_conversation(sent)
     assert_one_conversation(streamed)
 
@@ -96,4 +94,6 @@ def test_javascript_sdk(environment: dict[str, str]) -> None:
     program = Path(__file__).with_name("client.js").read_text()
     command = [find_program("node"), "--input-type=module", "--eval", program, *MESSAGES]
     installed = npm_install(TESTS / "oracles/a2a-js", "the A2A SDK")
-    assert_one_conversation(json.loads(subprocess.check_output(command, env=environment, cwd=installed, timeout=600)))
+    assert_one_conversation(
+        json.loads(subprocess.check_output(command, env=environment, cwd=installed, timeout=600))
+    )

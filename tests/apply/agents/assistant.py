@@ -39,7 +39,9 @@ def commit_assistant(directory: Path, *others: dict[str, Any]) -> Iterator[Assis
     delete = {"mcp": {"server": server, "tools": ["delete"], "requireApproval": True}}
     with serving_mcp(["read", "delete"]) as mcp:
         assistant = Assistant(mcp.calls)
-        tools = manifest("RemoteMCPServer", "tools", description="", url=mcp.url.replace("127.0.0.1", "localhost"))
+        tools = manifest(
+            "RemoteMCPServer", "tools", description="", url=mcp.url.replace("127.0.0.1", "localhost")
+        )
         with scripted_model(assistant.reply) as model:
             commit_agents(directory, model.url, tools, agent("assistant", read, delete), *others)
             try:

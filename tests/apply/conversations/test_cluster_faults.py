@@ -158,6 +158,8 @@ class Cluster:
         self.id = self.client.create(NAMESPACE, harness="runtime", template="lead").id
         self.completed: list[str] = []
         self.victims = ["", "-1"]
+        self.is_crowded = False
+        self._neighbors: list[tuple[str, list[str]]] = []
 
     def _render(self, edition: str) -> dict[str, bytes]:
         model, mcp = (server.url.replace("127.0.0.1", "localhost") for server in (self.model, self.mcp))
@@ -210,6 +212,21 @@ class Cluster:
         text = f"read {next(self._numbers)}"
         return self._complete(text, self._send(text))
 
+    def share_workers(self) -> None:
+        """Make three instances share the two workers that each of them needs."""
+        self.control.workers = 2
+        for _ in range(2):
+            self._neighbors.append((self.client.create(NAMESPACE, harness="runtime", template="lead").id, []))
+
+    def crowd_out(self) -> None:
+        """If `is_crowded`, give the workers to another conversation, which must remember its turns too."""
+        if self.is_crowded:
+            own = self.id, self.completed
+            self._neighbors.reverse()
+            self.id, self.completed = self._neighbors[0]
+            self.message()
+            self.id, self.completed = own
+
     def update(self) -> None:
         before = self.client.get(NAMESPACE, self.id).prepared_revision
         self._repository.commit(next(self._editions))
@@ -238,6 +255,9 @@ class Cluster:
         text = f"delete {next(self._numbers)}"
         waiting = self._send(text)
         assert outcome(waiting) == "INPUT_REQUIRED"
+        requests = self.model.requests.copy()
+        self.crowd_out()
+        self.model.requests[:] = requests
         fault()
         self._complete(text, self._send("approve", waiting.id))
 
@@ -333,6 +353,7 @@ def run_faults(cluster: Cluster, seed: str, count: int) -> None:
         cluster.after_fork,
         cluster.before_restore,
     ]
+    cluster.share_workers()
     cluster.message()
     for step in range(count):
         for choices in faults, moments:  # Even a short run uses each of them.
@@ -342,8 +363,10 @@ def run_faults(cluster: Cluster, seed: str, count: int) -> None:
         cluster.victims = rng.choice([[""], ["-1"], ["", "-1"]])
         cluster.control.failing_reverts = rng.randrange(2)
         cluster.control.saves_exited = rng.random() < 0.3
+        cluster.is_crowded = step % 2 == 0
         print(step, fault.__name__, moment.__name__, cluster.victims)
         moment(fault)
+        cluster.crowd_out()
         if fault == cluster.drain:  # The worker goes away once the server has suspended its actors.
             until(lambda: not cluster.workers.running)
         cluster.message()

@@ -44,7 +44,7 @@ class Pool:
         state = self.directory / f"state{len(self.replicas)}"
         server = self.stack.enter_context(serve(Settings(state=state, **self.settings | changes)))
         with Client(server.address) as client:
-            wait_for(lambda: sum(bool(pair.serving_revision) for pair in client.list_revisions().pairs) == 2)
+            wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
         self.replicas.append(Caller(server, "JSONRPC", f"{NAMESPACE}/assistant"))
         return self.replicas[-1]
 

@@ -90,11 +90,19 @@ def test_older_protocol_has_the_same_checks(ann: Caller) -> None:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
         return json.loads(HTTP.post(ann.url, json=body, headers=headers).text.rpartition("data: ")[2])
 
-    sent = {"kind": "message", "messageId": "1", "role": "user", "parts": [{"kind": "text", "text": "delete"}]}
+    sent = {
+        "kind": "message",
+        "messageId": "1",
+        "role": "user",
+        "parts": [{"kind": "text", "text": "delete"}],
+    }
     task = call("ann", "message/send", message=sent)["result"]
     for user, reason in ("forged", "UNAUTHENTICATED"), ("outsider", "NOT_ALLOWED"), ("bob", "TASK_NOT_FOUND"):
         for method in "message/send", "message/stream", "tasks/get", "tasks/cancel", "tasks/resubscribe":
-            assert error_reason(call(user, method, id=task["id"], message=sent | {"taskId": task["id"]})) == reason
+            assert (
+                error_reason(call(user, method, id=task["id"], message=sent | {"taskId": task["id"]}))
+                == reason
+            )
     for part, reason in (
         ({"kind": "file", "file": {"uri": "https://example.com"}}, "UNSUPPORTED_CONTENT"),
         ({"kind": "data", "data": {}, "metadata": {"data_part_compat": True}}, "INVALID_REQUEST"),

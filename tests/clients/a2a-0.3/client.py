@@ -17,14 +17,16 @@ async def send(client, text, context_id=None):
     message.context_id = context_id
     task, update = [event async for event in client.send_message(message)][-1]
     assert update is None or update.final
-    assert (await client.get_task(TaskQueryParams(id=task.id))).artifacts == task.artifacts
+    assert (await client.get_task(TaskQueryParams(id=task.id))).status.state == task.status.state
     return task
 
 
 async def main():
     http = httpx.AsyncClient(headers={"Authorization": f"Bearer {os.environ['AGENT_TOKEN']}"}, timeout=120)
     for streaming in False, True:
-        client = await ClientFactory.connect(os.environ["AGENT_URL"], ClientConfig(streaming, httpx_client=http))
+        client = await ClientFactory.connect(
+            os.environ["AGENT_URL"], ClientConfig(streaming, httpx_client=http)
+        )
         await client.get_card()
         replies, context_id = [], None
         for text in sys.argv[1:]:

@@ -27,7 +27,9 @@ async def converse(agent):
     session = await runner.session_service.create_session(app_name=runner.app_name, user_id="ann")
     for text in sys.argv[1:]:
         reply = ""
-        async for event in runner.run_async(user_id="ann", session_id=session.id, new_message=types.UserContent(text)):
+        async for event in runner.run_async(
+            user_id="ann", session_id=session.id, new_message=types.UserContent(text)
+        ):
             if event.error_message:
                 reply = f"error: {event.error_message}"
             elif event.is_final_response() and event.content:
