@@ -152,6 +152,7 @@ class TaskReader:
         self._stop: Stop | None = None
         self._stop_by = float("inf")
         self._stopping = asyncio.Event()
+        self._retry_due: asyncio.Event | None = None
         if task.stored.stop:
             self.stop(Stop(task.stored.stop))
         self.running = asyncio.create_task(self._run())
@@ -162,6 +163,18 @@ class TaskReader:
         if self._stop is None:
             self._stop, self._stop_by = reason, time.monotonic() + self._limits.stop_timeout
             self._stopping.set()
+
+    def retry_now(self) -> bool:
+        """End the delay before the next attempt to reach the actor. Return False if there is no delay."""
+        if self._retry_due is None or self._retry_due.is_set():
+            return False
+        self._retry_due.set()
+        return True
+
+    async def _delay_retry(self, seconds: float) -> None:
+        self._retry_due = asyncio.Event()
+        asyncio.get_running_loop().call_later(seconds, self._retry_due.set)
+        await self._retry_due.wait()
 
     async def _run(self) -> None:
         try:
@@ -235,7 +248,7 @@ class TaskReader:
             give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
             if time.monotonic() >= give_up_at:
                 return self._give_up(failure)
-            await asyncio.sleep(backoff.next_delay())
+            await self._delay_retry(backoff.next_delay())
         return self._stopped()
 
     async def _restart_if_silent(self) -> bool:

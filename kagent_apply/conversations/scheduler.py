@@ -95,6 +95,10 @@ class Scheduler:
     def _remove(self, key: int, reader: TaskReader) -> None:
         if self._readers.get(key) is reader:
             del self._readers[key]
+        # An instance has become idle. Offer its workers to the oldest task, or new ones would overtake it.
+        for other in self._readers.values():
+            if other.retry_now():
+                break
 
     async def _repeat(self, job: Callable[[], Awaitable[None]], seconds: float) -> None:
         failures = FailureLog("a background job for conversations failed; tasks may be delayed")

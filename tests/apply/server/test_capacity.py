@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -115,6 +116,18 @@ def test_longest_idle_is_paused_first_by_any_replica(pool: Pool, postgresql_serv
         created = client.create(NAMESPACE, harness=HARNESS, template="assistant").id
     assert pool.awake() == {running, waiting, oldest, created}
     pool.assistant.release.set()
+
+
+def test_freed_worker_goes_to_the_message_that_waits(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
+    backoff = Mock(next_delay=Mock(return_value=3600))
+    monkeypatch.setattr("kagent_apply.conversations.reader.Backoff", lambda *_: backoff)
+    pool.control.workers, caller = 1, pool.replica(idle_timeout=0)
+    send(caller, "hold", state="WORKING")
+    wait_for(lambda: bool(pool.assistant.held))
+    queued = send(caller, "hello", state="WORKING")
+    wait_for(lambda: backoff.next_delay.called)
+    pool.assistant.release.set()
+    wait_for(lambda: pool.awake() == {queued})
 
 
 def test_unanswered_approvals_lock_nobody_out(pool: Pool) -> None:
