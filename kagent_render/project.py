@@ -227,7 +227,7 @@ class Plan:
     @property
     def writable(self) -> bool:
         """False if errors prevent the files from being written."""
-        return self.report.plan is not None
+        return not self.report.aborted
 
     @property
     def diagnostics(self) -> Sequence[Diagnostic]:

@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.model import (
     deduplicate,
     escalate_warnings,
 )
-from kagent_render.common.fs import OutputReader
+from kagent_render.common.fs import CONFIG_FILE, OutputReader
 from kagent_render.compiler.agentplugin.model import ResolvedImages
 from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.compiler.output.layout import Owner
@@ -124,7 +124,9 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         # no target, and a local run should report that it is missing.
         is_compiled = local or any(document.ref.kind == "PlatformAgent" for document in found.documents)
         if root.is_review_only and not is_compiled:
-            sources = Sources((), (), found.kustomizations)
+            # A mistyped entry point would otherwise leave its agents out in silence.
+            mistakes = [item for item in found.diagnostics if item.source and item.source.path == CONFIG_FILE]
+            sources = Sources((), tuple(mistakes), found.kustomizations)
         unread = escalate_for_missing_plugins(root, config, sources)
         documents = list(sources.documents)
         if config.replaces_runtimes:  # Only a local run may depend on a downloaded chart.

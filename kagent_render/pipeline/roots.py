@@ -104,7 +104,7 @@ class Root:
         """Whether the configuration only says what to read, and nothing is rendered. It needs no locks."""
         if self.config is None or self.config.target:
             return False
-        settings = as_mapping(self.config.document.value.get("spec")).keys()
+        settings = as_mapping(self.config.document.value.get("spec")).keys() - {"output"}
         # Deleting the target of a rendered project by mistake must not turn off its checks.
         is_rendered = any(path.endswith(LOCK) for path in self.output_files.files(self.config.output).paths)
         return bool(settings) and settings <= _REVIEW_SETTINGS and not is_rendered

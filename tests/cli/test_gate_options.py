@@ -99,6 +99,7 @@ def test_review_only_configuration_changes_nothing_but_its_exclusion(tmp_path: P
     for command in ("check", "render"):
         result = run(command, "--strict", "--offline", cwd=tmp_path)
         assert (result.status, len(result.err.splitlines())) == (0, 1)
+        assert "review only" in result.err
     assert not (tmp_path / "rendered").exists()
 
 
@@ -109,6 +110,18 @@ def test_review_only_configuration_still_stops_a_gain(tmp_path: Path) -> None:
     assert list_ids(tmp_path) == []
     add_tool(tmp_path)
     assert len(list_ids(tmp_path)) == 1
+
+
+def test_review_only_configuration_does_not_stop_a_nested_project(tmp_path: Path) -> None:
+    assert run("init", "team", cwd=tmp_path).status == 0
+    (tmp_path / "kagent-render.yaml").write_text(CONFIG)
+    assert [run(command, cwd=tmp_path).status for command in ("check", "render", "check")] == [1, 0, 0]
+
+
+def test_review_only_configuration_reports_a_mistyped_chart(tmp_path: Path) -> None:
+    config = CONFIG.replace("sources: ['!drafts']", "entrypoints: [helm: {chart: nowhere}]")
+    (copy_example(tmp_path) / "kagent-render.yaml").write_text(config)
+    assert [error["reason"] for error in run("diff", "-o", "json", cwd=tmp_path).errors] == ["BuildFailed"]
 
 
 def test_rendered_project_that_loses_its_target_fails(committed: Path) -> None:
