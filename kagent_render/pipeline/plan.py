@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
@@ -90,6 +90,10 @@ def _build_lock(compiled: CompiledPair, preparation: Preparation) -> tuple[Lock,
     return seal_with_document(pin_pair(compiled, preparation.digested.digests, preparation.policy))
 
 
+# The locks of a project repeat most of their strings.
+_find_key = lru_cache(maxsize=1024)(find_key)
+
+
 def _check_keys(
     lock: Lock, document: dict[str, Any], pair: PairRef, preparation: Preparation
 ) -> list[Diagnostic]:
@@ -98,7 +102,7 @@ def _check_keys(
     for member in lock.agents:
         for server in member.servers:
             texts.update(server.tools)  # `walk_strings` skips the keys of a mapping.
-    keys = set(filter(None, map(find_key, texts)))
+    keys = set(filter(None, map(_find_key, texts)))
     for credential in lock.credentials:
         keys.update(filter(is_opaque_key, (credential.name, credential.key)))
     documents = preparation.documents if keys else ()
