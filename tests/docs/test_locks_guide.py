@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shutil
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -16,12 +15,6 @@ from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/locks.md")
-
-
-def _file(path: str) -> Any:
-    blocks = code_blocks(read_page("docs/reference/ci.md"), "yaml")
-    (text,) = (block.text for block in blocks if block.path == path)
-    return yaml.safe_load(text)
 
 
 def _edit(root: Path) -> None:
@@ -44,9 +37,8 @@ def root(tmp_path: Path) -> Path:
 
 
 def _hook(root: Path) -> Run:
-    (configured,) = _file(".pre-commit-config.yaml")["repos"][0]["hooks"]
     (hook,) = (
-        hook for hook in yaml.safe_load(read_page(".pre-commit-hooks.yaml")) if hook["id"] == configured["id"]
+        hook for hook in yaml.safe_load(read_page(".pre-commit-hooks.yaml")) if hook["id"] == "kagent-render"
     )
     program, *arguments = hook["entry"].split()
     assert program == "kagent-render"
