@@ -248,7 +248,8 @@ def read_sources(
         checkout.builds = cache
         sources = discover_sources(root.reader, config, files.lookup, checkout=checkout)
         yield sources, files.decode
-        files.save(sources.uncacheable)
+        if not root.is_review_only:  # Its objects are not decoded, so its files would be cached as empty.
+            files.save(sources.uncacheable)
 
 
 class ParseCache:

@@ -124,6 +124,15 @@ def test_review_only_configuration_reports_a_mistyped_chart(tmp_path: Path) -> N
     assert [error["reason"] for error in run("diff", "-o", "json", cwd=tmp_path).errors] == ["BuildFailed"]
 
 
+def test_review_only_project_can_adopt_locks(tmp_path: Path, fresh_cache: Path) -> None:
+    assert run("init", ".", cwd=tmp_path).status == 0
+    complete = (tmp_path / "kagent-render.yaml").read_text()
+    (tmp_path / "kagent-render.yaml").write_text(CONFIG)
+    assert run("show", cwd=tmp_path).status == 0  # This must not cache the files as if they had no objects.
+    (tmp_path / "kagent-render.yaml").write_text(complete)
+    assert "1 agent prepared" in run("render", cwd=tmp_path).err
+
+
 def test_rendered_project_that_loses_its_target_fails(committed: Path) -> None:
     (committed / "kagent-render.yaml").write_text(CONFIG)
     assert run("check", cwd=committed).status == run("render", cwd=committed).status == 2
