@@ -26,6 +26,7 @@ from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.actors import in_substrate, substrate
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.apply.server.a2a_calls import Caller, message
 from tests.postgresql import PostgreSQL
 
@@ -56,8 +57,10 @@ class Pool:
 
 
 @pytest.fixture
-def pool(tmp_path: Path) -> Iterator[Pool]:
+def pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pool]:
     """Four workers. The agent `elsewhere` selects another WorkerPool."""
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+    monkeypatch.setenv("SSL_CERT_DIR", NO_CA_BUNDLE["SSL_CERT_DIR"])
     elsewhere = agent("elsewhere")
     elsewhere["spec"]["harnessRef"]["name"] = "other"
     harness = manifest(
