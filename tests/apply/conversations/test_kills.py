@@ -73,8 +73,12 @@ def fleet(
 
 def assemble(events: Iterable[StreamResponse]) -> Task:
     """Apply a task's events, checking that none is missing, repeated or out of order."""
-    task = Task()
-    for number, event in enumerate(events, 1):
+    task, number = Task(), 0
+    for event in events:
+        if event.artifact_update.last_chunk:  # The whole reply must equal the pieces before it.
+            assert event.artifact_update.artifact in task.artifacts
+        else:
+            number += 1
         assert event_number(event) == number
         apply_event(task, event)
     return task
