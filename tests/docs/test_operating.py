@@ -46,6 +46,14 @@ def test_settings_example() -> None:
     assert settings.policy
 
 
+def test_only_the_trial_deletes_conversations_by_default() -> None:
+    base, trial = (
+        load_settings({}, {}, ConfigFile("settings.yaml", read_page(f"kustomize/{name}/settings.yaml")))[0]
+        for name in ("apply", "trial")
+    )
+    assert (base.delete_idle_after, trial.delete_idle_after, trial.max_actors) == (None, 86_400, 4)
+
+
 def test_secrets_table() -> None:
     rows = re.findall(r"^\| `(kagent-apply-\S+)` \| (.*?) \|", _SECTIONS["Install"], re.MULTILINE)
     listed = {name: set(re.findall(r"`(\S+?)`", keys)) for name, keys in rows}
