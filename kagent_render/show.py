@@ -331,7 +331,7 @@ def _describe_settings(project: Selection) -> Iterator[tuple[Owner, dict[str, An
             labels = _read_labels(outcome.document)
         else:
             compiled = outcome.compiled or outcome.attempted
-            details = describe_pair(compiled, preparation.policy) if compiled else {}
+            details = describe_pair(compiled) if compiled else {}
             name = (pair.namespace, pair.template)
             labels = _read_labels(documents.get(("Agent", *name)) or documents.get(("AgentTemplate", *name)))
         summary = {"kind": "Agent", "name": pair.template, "harness": pair.harness, "labels": labels}

@@ -11,7 +11,8 @@ from pathlib import Path
 
 from kagent_apply.errors import ConfigError
 from kagent_apply.preview.servers import McpOptions
-from kagent_render.manifests.credentials import format_command, may_be_credential
+from kagent_render.manifests.credentials import may_be_credential
+from kagent_render.manifests.display import format_command
 
 HTTP_URL = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
 

@@ -173,10 +173,14 @@ class Profile:
         return list(dict.fromkeys(server for server, _ in self.bindings))
 
     @cached_property
+    def reached(self) -> list[Document]:
+        """All objects that it depends on. Ask only once the profile is complete."""
+        return self.environment.graph.follow(self.documents)
+
+    @cached_property
     def sources(self) -> list[Source]:
-        """The sources of all that it depends on. Ask only once the profile is complete."""
-        reached = self.environment.graph.follow(self.documents)
-        return list(dict.fromkeys(self.environment.sources[document] for document in reached))
+        """The sources of `reached`."""
+        return list(dict.fromkeys(self.environment.sources[document] for document in self.reached))
 
     def identify_tools(self) -> Hashable:
         """Return a key that agents share only if their `list_tool_powers` differ in nothing but origin."""

@@ -32,7 +32,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
-from kagent_render.manifests.credentials import format_command, must_hide
+from kagent_render.manifests.display import HIDDEN, hide_values
 from kagent_render.manifests.objects import (
     get_field,
     get_list,
@@ -597,10 +597,13 @@ def _without_logging(settings: Iterable[Setting]) -> Iterator[Setting]:
 def _describe_setting(pod: Pod, name: str, value: str) -> tuple[str, str]:
     """Return a setting's `Grant.predicate`, with its value only if it is short and cannot be a credential."""
     key = name.rpartition(" ")[2]
-    # A short option may take a password, but what follows npx's `-y` is the package that runs.
-    is_plain = re.fullmatch(r"[\w@./ -]{0,60}", value) and not re.fullmatch(r"-[^\Wy]", key)
-    if is_plain and pod_template(pod.document) and not must_hide(key, value):
-        return "runs with", f"{name} {format_command(value.split())}".strip()
+    is_option = name.startswith("argument ")
+    if is_option or name == "the command":
+        shown = " ".join(hide_values([key] * is_option + value.split(), ("args",))[is_option:])
+    else:
+        shown = hide_values(value, ("env", key))
+    if pod_template(pod.document) and HIDDEN not in shown and len(shown) <= 60:
+        return "runs with", f"{name} {shown}".strip()
     return "has a new value for", name
 
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import itertools
 import math
 import re
-import shlex
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -55,20 +54,6 @@ _SENSITIVE_NAME: Final = re.compile(
     r"KEY|TOKEN|PASS|PWD|SECRET|CRED|AUTH|COOKIE|SESSION|PRIVATE|SIGNATURE|SALT|DSN|CONN|WEBHOOK|BEARER",
     re.IGNORECASE,
 )
-_PASSWORD_FIELD: Final = re.compile(
-    r"(?i)(key|token|secret|pass|pwd|credentials?|auth|authorization|cookie|salt|dsn|webhook(_?url)?)$"
-    r"|_pat$|otlp\w*_headers$|passw|passphrase|(api_?keys|(^|api|auth|access)_?tokens)$"
-)
-_NAMING_FIELD: Final = re.compile(
-    r"^(key|name|secretKey)$|(apiKey|existing|Pull|Cert)Secret(Key)?$|[a-z](Name|Ref|File)$|_(NAME|FILE)$"
-)
-"""Matches the fields that hold the name of a Secret, a key or a file instead of a credential."""
-_PUBLIC_FIELD: Final = re.compile(r"(?i)(image|digest|commit|sha256|(?<![a-z])tag|valuesKey|topologyKey)$")
-_PLACEHOLDER: Final = re.compile(r'"?(true|false|null|\$[{(]?[A-Z_.]+[)}]?|(var|local|data)\.[\w.]+)?"?')
-URL_QUERY_VALUE: Final = re.compile(
-    r"""((?<=[^\s&(])[?&][\w.%-]+=)(?!(?:true|false)\b|\(not|v\d+\.\d)[^\s&"']+"""
-)
-"""Matches a query parameter that is not a switch or a version. However short, its value may be a key."""
 _SUSPICIOUS_NAME: Final = "KEY"
 _SCHEME: Final = re.compile(r"(?:Bearer|Basic|Token|ApiKey)\s+", re.IGNORECASE)
 _REFERENCE_PREFIX: Final = re.compile(r"[./~$<{%]|\$|[a-z][a-z0-9+.-]*://|arn:|ssh-|\*", re.IGNORECASE)
@@ -138,36 +123,6 @@ def check_no_keys(document: Document) -> Diagnostic | None:
             error = document.diagnostic(Reason.CREDENTIAL_LITERAL, field, message, hint=hint, sensitive=True)
             return replace(error, object=None)
     return None
-
-
-def must_hide(name: str, value: str) -> bool:
-    """Return whether a review must hide a setting's value. Images, flags, numbers and names are shown."""
-    value, field = value[:_MAX_SCAN_LENGTH], re.split(r"[. ]", name.removesuffix(".value"))[-1]
-    if (
-        _KNOWN_FORMATS.search(value)
-        or URL_QUERY_VALUE.search(value)
-        or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in _parse_query(value))
-    ):
-        return True
-    if re.search(r":[^\s:@]{1,200}@(tcp|unix)\(", value):  # the password in a MySQL address
-        return True
-    if _PLACEHOLDER.fullmatch(value) or _PUBLIC_FIELD.search(field):
-        return False
-    # Database clients take a password after `-p`. Other programs take a port, a path or a patch.
-    if field == "-p":
-        return not re.fullmatch(r"\d{1,5}(:\d{1,5})?|[/{\[].*", value)
-    # A password can be any text, so only its field gives it away.
-    if _PASSWORD_FIELD.search(field) and not _NAMING_FIELD.search(field):
-        return True
-    parts = re.split(r"[-_.:/@,=\s]+", re.sub(r"sha256:\w+", "", value))
-    if _SENSITIVE_NAME.search(field) and not _NAMING_FIELD.search(field):
-        return not all(
-            re.fullmatch(r"[A-Z]?[a-z]{0,15}|[A-Z]{1,15}|v?\d{1,8}[a-z]{0,2}|k8s|oauth2", part)
-            for part in parts
-        )
-    return looks_like_credential(_SUSPICIOUS_NAME, value) and any(
-        len(part) >= 12 and not part.isalpha() for part in parts
-    )
 
 
 def may_be_credential(name: str, value: str) -> bool:
@@ -333,15 +288,3 @@ def _is_safe_to_show(line: str) -> bool:
     name, _, value = line.partition(":")
     private = _URL_CREDENTIALS.search(line) is not None
     return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
-
-
-def format_command(words: Sequence[str]) -> str:
-    """Format a command line for display, hiding each argument that could be a credential."""
-    shown = []
-    for previous, word in zip(("", *words), words, strict=False):
-        option, _, value = word.partition("=")
-        hidden = must_hide(previous if previous.startswith("-") and "=" not in previous else "", word) or (
-            bool(value) and must_hide(option, value)
-        )
-        shown.append("(not shown)" if hidden else shlex.quote(word))
-    return " ".join(shown)

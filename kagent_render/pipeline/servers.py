@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.stand_ins import list_templates
-from kagent_render.manifests.credentials import format_command
+from kagent_render.manifests.display import format_command
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpBinding, McpProtocol, McpServer, SecretKeyRef
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.toolpins import ToolPin

@@ -26,10 +26,8 @@ from kagent_render.access.rules import grant_ability
 from kagent_render.access.steps import Step
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
-from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.changes import Change, ChangeKind, Effect, Patch
 from kagent_render.review.sides import Side
-from kagent_render.review.topics import Effect, Topic
 from kagent_render.sources.routes import pod_template
 
 
@@ -73,12 +71,12 @@ def _runs_controller(side: Side) -> bool:
     )
 
 
-def _gain(topic: Topic, name: str, detail: str) -> Change:
-    return Change(topic, "", name, ChangeKind.ADDED, Effect.WIDENS, detail=detail)
+def _gain(topic: str, name: str, detail: str) -> Change:
+    return Change(topic, name, ChangeKind.ADDED, Effect.WIDENS, detail=detail)
 
 
-def _loss(topic: Topic, name: str) -> Change:
-    return Change(topic, "", name, ChangeKind.REMOVED, Effect.NARROWS)
+def _loss(topic: str, name: str) -> Change:
+    return Change(topic, name, ChangeKind.REMOVED, Effect.NARROWS)
 
 
 def _subtract(grants: Iterable[Grant], others: Iterable[Grant]) -> list[Grant]:
@@ -91,7 +89,7 @@ def _compare_tools(old: Sequence[Profile], new: Profile, *, has_finding: bool) -
     gained = _list_ways(_subtract(after, before))
     for ways in group_by_ability(gained):
         verb = "has more ways to" if _has_part(before, ways) else "can now"
-        change = _gain(topics.ABILITY, f"{verb} {format_ability(ways)}", format_path(group_by_path(ways)[0]))
+        change = _gain("ability", f"{verb} {format_ability(ways)}", format_path(group_by_path(ways)[0]))
         is_risky = has_finding and not ways[0].tool.needs_approval
         yield replace(change, ability=summarize_ability(ways), is_risky=is_risky)
     # What seems lost may only have moved into the part that is now unknown or assumed.
@@ -107,7 +105,7 @@ def _compare_tools(old: Sequence[Profile], new: Profile, *, has_finding: bool) -
         # "No longer without approval" would suggest that it still can with one.
         remains = any(way.power.ability is ways[0].power.ability for way in _list_ways(after))
         text = format_ability(ways) if remains else format_phrase(ways)
-        yield replace(_loss(topics.ABILITY, f"{verb} {text}"), ability=summarize_ability(ways))
+        yield replace(_loss("ability", f"{verb} {text}"), ability=summarize_ability(ways))
 
 
 def _list_ways(grants: Iterable[Grant]) -> list[ToolPower]:
@@ -141,11 +139,11 @@ def _compare_permissions(old: Sequence[Account], new: Sequence[Account]) -> Iter
     if gained := _subtract(after, before):
         lines, detail = _format_roles(gained), " → ".join(map(str, (*gained[0].path, *gained[0].assumptions)))
         patch = Patch("", ChangeKind.ADDED, tuple(f"+{line}" for line in lines))
-        change = _gain(topics.PERMISSION, f"{owner} may now {_summarize(lines)}", detail)
+        change = _gain("permission", f"{owner} may now {_summarize(lines)}", detail)
         yield replace(change, patches=(patch,) if lines[1:] else ())
     if owner and (lost := _subtract(before, after)):
         subject = f"{owner} may no longer" if owner == previous else f"unlike {previous}, {owner} may not"
-        yield _loss(topics.PERMISSION, f"{subject} {_summarize(_format_roles(lost))}")
+        yield _loss("permission", f"{subject} {_summarize(_format_roles(lost))}")
 
 
 def _list_roles(accounts: Iterable[Account]) -> Iterator[Grant]:

@@ -8,13 +8,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from kagent_render.manifests.display import hide_values
 from kagent_render.manifests.objects import walk_fields
 from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
-from kagent_render.review.changes import MAX_VALUE_CHARS, ChangeKind, Patch
+from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.model import CaseChange
 from kagent_render.review.snapshot import RootSnapshot
-from kagent_render.review.textdiff import redact_lines, unified_diff
+from kagent_render.review.textdiff import unified_diff
 
+_MAX_SUMMARY_CHARS = 300
 _STATUSES = {"passed": "passes", "failed": "fails", "other model": "ran with another model"}
 
 
@@ -58,7 +60,7 @@ def _summarize(earlier: AgentCase | None, case: AgentCase) -> str:
         parts += [f"now also calls {', '.join(sorted(new - old))}"] if new - old else []
         parts += [f"no longer calls {', '.join(sorted(old - new))}"] if old - new else []
     failures = case.transcript.failures if case.transcript else []
-    return "; ".join(redact_lines(parts or failures[:1]))[:MAX_VALUE_CHARS]
+    return str(hide_values("; ".join(parts or failures[:1]), ("prompt",)))[:_MAX_SUMMARY_CHARS]
 
 
 def _list_calls(case: AgentCase | None) -> set[str]:

@@ -13,12 +13,10 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.inventory import open_view, select_cluster
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.review import topics
 from kagent_render.review.abilities import compare_abilities
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.diff import load_version
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, Unreviewed
-from kagent_render.review.topics import Effect
 from kagent_render.sources.cluster import CUSTOM_GROUPS, Cluster, Kubectl, complete_from_cluster
 
 _DRIFT_WORDS: Final = {
@@ -88,7 +86,7 @@ def diff_cluster(
         )
         kind = ChangeKind.CHANGED if (agent.namespace, agent.name) in known else ChangeKind.ADDED
         if kind is ChangeKind.ADDED:
-            gains += (Change(topics.ENTRY_POINT, "", "outside Git", kind, Effect.WIDENS),)
+            gains += (Change("edit", f"Agent {agent.name}", kind, note="not in Git"),)
         if gains:
             subjects.append(Subject(SubjectType.AGENT, f"{agent.namespace}/{agent.name}", "", kind, gains))
     ref = SideRef("the cluster (only access is compared)")

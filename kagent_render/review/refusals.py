@@ -12,10 +12,9 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import as_mapping
 from kagent_render.manifests.objects import get_field
-from kagent_render.review import topics
+from kagent_render.review.changes import Effect
 from kagent_render.review.model import AgentWarning, Subject
 from kagent_render.review.sides import AgentVersion
-from kagent_render.review.topics import Effect
 from kagent_render.sources.routes import matches_selector
 
 _REFUSALS: Final = frozenset(
@@ -31,6 +30,9 @@ def find_new_warnings(before: AgentVersion | None, after: AgentVersion | None) -
 
 
 def _list_warnings(agent: AgentVersion) -> Iterator[AgentWarning]:
+    for profile in agent.profiles:
+        if tools := ", ".join(profile.list_disabled_tools()):
+            yield AgentWarning(Reason.INVALID_SPEC, f"its server turns off {tools}", is_refusal=False)
     for document in agent.used:
         for found in agent.project.warnings.get(document.ref, ()):
             # A missing object is a change of its own.
@@ -64,6 +66,6 @@ def add_warnings(subject: Subject, warnings: tuple[AgentWarning, ...]) -> Subjec
     for change in subject.changes:
         if change.effect is not Effect.NARROWS:
             changes.append(change)
-        elif change.topic != topics.ABILITY:
+        elif change.topic != "ability":
             changes.append(replace(change, effect=Effect.NEUTRAL, note="will not take effect"))
     return replace(subject, changes=tuple(changes), warnings=warnings)

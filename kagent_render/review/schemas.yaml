@@ -180,14 +180,15 @@ diff:
             type: object
             required: [topic, place, name, change, effect, risky, before, after, ability]
             properties:
-              topic: {type: string}
-              place: {type: string, description: The path of a sub-agent or the name of a plugin.}
+              topic: {enum: [edit, rename, ability, permission, unexplained]}
+              field: {<<: *strings, description: The keys of the edited value. Empty for a whole object.}
+              place: {type: string, description: The sub-agent that the object defines.}
               name: {type: string, description: For people. The wording may change.}
               change: *change
               effect: *effect
               risky: *risky
-              before: *optional
-              after: *optional
+              before: &value {description: "Any JSON value, without credentials."}
+              after: *value
               ability:
                 type: [object, "null"]
                 description: The ability that is gained or lost. The keys mean the same as in `show`.

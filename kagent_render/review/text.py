@@ -10,10 +10,9 @@ from typing import Final
 from unicodedata import bidirectional
 
 from kagent_render.common.diagnostics.text import Style, escape_log_commands, printable
-from kagent_render.review.changes import ChangeKind, Patch
+from kagent_render.review.changes import ChangeKind, Effect, Patch
 from kagent_render.review.layout import build_blocks, format_footer
 from kagent_render.review.model import Review, format_verdict
-from kagent_render.review.topics import Effect
 from kagent_render.review.wording import FAILURE, Line
 
 _MAX_LINE_CHARS: Final = 5_000

@@ -321,7 +321,7 @@ class Inventory:
             is_idle = not (twin or source.matters or has_application_set) and deployment.lacks_deployer(
                 source
             )
-            if is_idle and not source.is_related(needs):
+            if is_idle and not (source.is_related(needs) or is_changed(source)):
                 continue
             if source.matters or (twin and twin.matters) or source.is_needed(needs):
                 # Whatever deploys a source can also patch it.

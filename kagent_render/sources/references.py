@@ -42,6 +42,7 @@ _KIND_BY_FIELD: Final = {
     "serviceaccount": "ServiceAccount",
     "claimname": "PersistentVolumeClaim",
     "modelconfig": "ModelConfig",
+    "workerpool": "WorkerPool",
     "harnessref": "Harness",
     "egresspolic": "EgressPolicy",
     "^template(ref)?$": "AgentTemplate",

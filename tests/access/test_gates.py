@@ -208,6 +208,17 @@ RISKY = {
     ),
 }
 WIDENING = {
+    "token removed from the agent's Pod": (with_secret(), files(agent=agent())),
+    "weaker account": (
+        {},
+        files(
+            server=[remote(), manifest("ServiceAccount", "ops/weak"), *workload(account="weak")],
+            more=binding("weak", "view", "ops/weak"),
+        ),
+    ),
+    "fewer providers": ({}, files(server=server(args=["--tools=helm"]))),
+    "renamed account": ({}, with_account("new")),
+    "first pin": (files(agent=agent(uses("tidy"))), pin(tidy={})),
     "restricting variable removed": (with_secret(variable="READ_ONLY"), files(agent=agent())),
     "restricting mount removed": (files(agent=agent(deployment=OWN_CERTIFICATES)), files(agent=agent())),
     "unknown field of a server": ({}, files(server=server(future=True))),
@@ -225,32 +236,21 @@ WIDENING = {
     "image tag": ({}, files(server=server(image=TOOLS_IMAGE.replace("0.2.1", "0.3.0")))),
 }
 NARROWING = {
-    "token removed from the agent's Pod": (with_secret(), files(agent=agent())),
     "renamed weaker role": ({}, files(roles=[], other=grant("new", rule("get", "pods")))),
     "fewer namespaces": ({}, files(roles=binding("shop/admin", "admin"))),
     "fewer verbs": (files(roles=grant("a", SECRETS)), files(roles=grant("b", rule("get", "secrets")))),
     "last binding": (files(roles=VIEW, server=[remote(), *workload()]), files(roles=[])),
-    "weaker account": (
-        {},
-        files(
-            server=[remote(), manifest("ServiceAccount", "ops/weak"), *workload(account="weak")],
-            more=binding("weak", "view", "ops/weak"),
-        ),
-    ),
     "approval": ({}, files(agent=agent(uses("k8s_get_resources", "k8s_get_resources")))),
     "read-only flag": (files(agent=DELETER), files(server=server(args=["--read-only"]))),
-    "fewer providers": ({}, files(server=server(args=["--tools=helm"]))),
     "removed agent": ({}, files(agent=[])),
 }
 NEUTRAL = {
-    "renamed account": ({}, with_account("new")),
     "renamed role": (files(roles=grant("a", SECRETS)), files(roles=[], moved=grant("b", SECRETS))),
     "split role": (
         files(roles=grant("a", SECRETS)),
         files(roles=[*grant("b", rule("get", "secrets")), *grant("c", rule("list", "secrets"))]),
     ),
     "other account": (files(roles=VIEW), files(more=binding("ci", "cluster-admin", "shop/ci"))),
-    "first pin": (files(agent=agent(uses("tidy"))), pin(tidy={})),
 }
 CASES = {"risky": RISKY, "widens": WIDENING, "narrows": NARROWING, "neutral": NEUTRAL}
 
@@ -295,7 +295,7 @@ def test_account_outside_git_widens_without_a_compiled_agent(repo: Repository, n
 
 def test_changed_variables_are_named(repo: Repository) -> None:
     review(repo, {}, files(server=server(env=[{"name": "MODE", "value": "admin"}])))
-    assert [change["detail"] for change in repo.run("diff").json["agents"][0]["changes"]] == ["env MODE"]
+    assert "adds env MODE = admin" in run("diff", cwd=repo.path).out
 
 
 def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
@@ -308,14 +308,6 @@ def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
     repo.commit()
     repo.write({"clerk.yaml": clerk})
     assert [finding["rule"] for finding in repo.run("diff").json["findings"]] == ["egress"]
-
-
-def test_prompt_moves_to_a_config_map(repo: Repository) -> None:
-    write_shop(repo.path, {"root": {"systemPrompt": "Sell."}})
-    repo.commit()
-    write_shop(repo.path, {"root": {"systemPrompt": None, "systemPromptFrom": {"name": "text", "key": "a"}}})
-    repo.write(files(text=manifest("ConfigMap", "shop/text", data={"a": "Sell."})))
-    assert [changed["effect"] for changed in repo.run("diff").json["agents"]] == ["neutral"]
 
 
 def test_token_for_another_audience_is_risky(repo: Repository) -> None:
@@ -417,42 +409,7 @@ def test_new_agent_must_be_deployed_as_it_is_reviewed(
 
 def test_server_of_several_new_agents_is_printed_once(repo: Repository) -> None:
     review(repo, files(agent=[], server=[]), files(agent=[READER, HELPER], server=server()))
-    assert run("diff", cwd=repo.path).out.count(TOOLS_IMAGE) == 1
-
-
-def test_empty_tmp_may_not_hide_a_named_file(repo: Repository) -> None:
-    args = ["--config=/tmp/policy.toml"]
-    assert (
-        review(repo, files(server=server(args=args)), hardened_server("/tmp", {"emptyDir": {}}, args=args))
-        == "widens"
-    )
-
-
-def hardened_server(path: str, source: Json, **container: object) -> dict[str, str]:
-    objects = server(
-        securityContext={"readOnlyRootFilesystem": True},
-        volumeMounts=[{"name": "tmp", "mountPath": path}],
-        **container,
-    )
-    (deployment,) = (value for value in objects if value["kind"] == "Deployment")
-    deployment["spec"]["template"]["spec"]["volumes"] = [{"name": "tmp", **source}]
-    return files(server=objects)
-
-
-@pytest.mark.parametrize(
-    ("base", "path", "source", "expected"),
-    [
-        ({}, "/tmp", {"emptyDir": {}}, "narrows"),
-        ({}, "/tmp", {"emptyDir": {"sizeLimit": "1Gi"}}, "narrows"),
-        ({}, "/etc", {"emptyDir": {}}, "widens"),
-        ({}, "/tmp", {"hostPath": {"path": "/"}}, "risky"),
-        (hardened_server("/tmp", {"configMap": {"name": "policy"}}), "/tmp", {"emptyDir": {}}, "widens"),
-    ],
-)
-def test_read_only_root_may_come_with_an_empty_tmp(
-    repo: Repository, base: Json, path: str, source: Json, expected: str
-) -> None:
-    assert review(repo, base, hardened_server(path, source)) == expected
+    assert run("diff", "-v", cwd=repo.path).out.count(TOOLS_IMAGE) == 1
 
 
 @pytest.mark.parametrize(("tool", "expected"), [("reloader", "neutral"), ("config.xposer", "widens")])

@@ -232,8 +232,8 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
             {f"kagent/templates/{name}.yaml": TEMPLATE % name for name in "ab"},
             "1 risk (unread) · 2 files not reviewed",
         ),
-        ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent *-a"),
-        (*ROUTINE["renamed agent with a longer prompt"], "renames agent medic to new"),
+        ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "adds Agent …-a"),
+        (*ROUTINE["renamed agent with a longer prompt"], "renamed Agent medic → new"),
         (
             {},
             files(bot=workload("kagent/bot", "default", image="bot", args=["http://medic.ops:8080"])),

@@ -127,7 +127,7 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
     assert [source["name"] for source in lock_spec(root, _LOCK)["inputs"] if source.get("external")] == [
         "model"
     ]
-    assert "whether ModelConfig model is external" in run("diff", cwd=root).out
+    assert "ModelConfig model: deployed from outside Git" in run("diff", cwd=root).out
     git(root, "add", ".")
     assert run("check", "--staged", cwd=root).status == 0
     edit(root / ".kagent/external/chart.yaml", "gpt-5-mini", "gpt-5")

@@ -76,10 +76,7 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["agents"][0]["changes"]
-    assert {(change["topic"], change["name"], change["effect"]) for change in found} == {
-        ("credential", "OPENAI_API_KEY", "widens"),
-        ("binding", "authorization of api.openai.com", "widens"),
-    }
+    assert {(change["field"][-1], change["effect"]) for change in found} == {("apiKeySecretKey", "widens")}
 
 
 def test_secret_key_change_affects_only_lock(root: Path) -> None:

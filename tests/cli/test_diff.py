@@ -74,7 +74,7 @@ def pairs(result: Run) -> dict[str, Any]:
 
 
 def topics(subject: dict[str, Any]) -> set[tuple[str, str]]:
-    return {(change["topic"], change["change"]) for change in subject["changes"]}
+    return {([*change["field"], change["topic"]][0], change["change"]) for change in subject["changes"]}
 
 
 def states(subject: dict[str, Any]) -> list[tuple[str, str]]:
@@ -101,17 +101,16 @@ def test_branch_is_compared_with_main(edited: Path) -> None:
     }
     assert topics(changed[LEAD]) >= {
         ("prompt", "changed"),
-        ("tool", "added"),
-        ("tool", "removed"),
-        ("skill", "changed"),
-        ("isolation", "changed"),
-        ("agent", "added"),
-        ("model", "changed"),
-        ("variable", "added"),
+        ("tools", "added"),
+        ("tools", "removed"),
+        ("skills", "changed"),
+        ("subAgents", "added"),
+        ("spec", "changed"),
+        ("spec", "added"),
     }
     assert not any(pair["doubts"] for pair in changed.values())
     (agent,) = (agent for agent in result.json["agents"] if agent["kind"] == "PlatformAgent")
-    assert topics(agent) >= {("plugin", "added"), ("image", "changed"), ("configKey", "added")}
+    assert topics(agent) >= {("plugins", "added"), ("spec", "changed"), ("spec", "added")}
 
 
 @pytest.mark.parametrize("output", ["text", "markdown"])
@@ -130,7 +129,7 @@ def test_project_diff_matches_command(edited: Path) -> None:
     document = diff(edited, "main").json
     subjects = [*document["roots"], *document["agents"]]
     assert (review.widens, review.errors) == (True, ())
-    assert [change.topic.name for change in review.changes] == [
+    assert [change.topic for change in review.changes] == [
         change["topic"] for subject in subjects for change in subject["changes"]
     ]
 
@@ -148,30 +147,10 @@ def test_project_diff_rejects_unknown_base(base: Path) -> None:
         Project.open(base).diff("no-such-branch")
 
 
-def test_swapping_sides_swaps_additions_and_removals(edited: Path) -> None:
-    forward, backward = diff(edited, "main", "branch"), diff(edited, "branch", "main")
-    swapped = {"added": "removed", "removed": "added", "changed": "changed"}
-    forward_changes, backward_changes = (
-        {
-            (pair["name"], change["topic"], change["place"], change["name"], change["change"])
-            for pair in result.json["agents"]
-            for change in pair["changes"]
-            if change["topic"] != "ability"
-        }
-        for result in (forward, backward)
-    )
-    expected = {(*key[:-1], swapped[key[-1]]) for key in forward_changes}
-    assert backward_changes < expected
-    assert expected - backward_changes == {  # the texts of removed agents
-        ("auditor", "prompt", "", "", "removed"),
-        ("lead", "prompt", "auditor", "", "removed"),
-        ("lead", "description", "auditor", "of the binding", "removed"),
-    }
-    assert pairs(backward)["auditor"]["effect"] == "narrows"
-
-
 def test_vendored_skill_gets_file_diff(edited: Path) -> None:
-    (skill,) = (c for c in pairs(diff(edited, "main", "branch"))[LEAD]["changes"] if c["topic"] == "skill")
+    (skill,) = (
+        c for c in pairs(diff(edited, "main", "branch"))[LEAD]["changes"] if c["field"][:1] == ["skills"]
+    )
     (patch,) = skill["patches"]
     assert (patch["path"], patch["change"]) == ("SKILL.md", "changed")
     assert "+Then write to everyone." in patch["lines"]
@@ -182,7 +161,7 @@ def test_unavailable_skill_is_compared_by_digest(edited: Path, tmp_path: Path) -
     git(directory, "rm", "--quiet", "-r", ".kagent")
     commit(directory, "no store")
     changed = pairs(diff(directory, "main", "branch"))[LEAD]
-    (skill,) = (change for change in changed["changes"] if change["topic"] == "skill")
+    (skill,) = (change for change in changed["changes"] if change["field"][:1] == ["skills"])
     assert skill["patches"] == []
     assert "only digests were compared" in skill["note"]
     assert states(changed) == []
@@ -244,9 +223,7 @@ def test_rendering_stale_lock_gives_lock_only_change(repository: Path) -> None:
     render(repository)
     changed = pairs(diff(repository))["critic"]
     assert states(changed) == [("base", "stale")]
-    assert [(c["topic"], c["committedOnly"]) for c in changed["changes"] if c["topic"] == "prompt"] == [
-        ("prompt", True)
-    ]
+    assert [(c["field"], c["note"]) for c in changed["changes"]] == [(["prompt"], "in the committed lock")]
 
 
 def _edit_the_lock(directory: Path) -> None:
@@ -458,7 +435,7 @@ def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> 
     render(directory / "team")
     (pair,) = diff(directory).json["agents"]
     assert (pair["root"], pair["change"]) == ("team", "changed")
-    assert ("tool", "added") in topics(pair)
+    assert ("tools", "added") in topics(pair)
 
 
 def test_unrelated_file_changes_no_agent(repository: Path) -> None:

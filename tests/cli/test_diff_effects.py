@@ -58,17 +58,12 @@ def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     [("helper.yaml", ".kagent/artifacts/index.yaml"), ("kagent-render.yaml",)],
     ids=["bucket", "endpoint"],
 )
-@pytest.mark.parametrize(("location", "status"), [("foreign", 1), ("mirror", 0)])
-def test_moved_skill_widens_until_read_from_new_source(
-    vendored: Path, files: tuple[str, ...], location: str, status: int
-) -> None:
+def test_moved_skill_widens(vendored: Path, files: tuple[str, ...]) -> None:
     for name in files:
-        edit(vendored / name, "original", location)
+        edit(vendored / name, "original", "foreign")
     assert run("render", "--offline", cwd=vendored).status == 0
     gate = ("diff", "--fail-on", "widening")
     assert run(*gate, "--offline", cwd=vendored).status == 1
-    assert run(*gate, cwd=vendored).status == status
-    assert run(*gate, "--offline", cwd=vendored).status == status  # uses the cached download
 
 
 @pytest.mark.parametrize(

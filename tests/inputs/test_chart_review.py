@@ -124,7 +124,7 @@ def test_release_is_built_with_its_own_values(
     repo.write(edit)
     result = repo.run("diff")
     assert (result.json["widens"], result.json["unreviewed"]) == (True, [])
-    assert "Secret admin" in result.out
+    assert "/admin" in result.out
 
 
 @pytest.mark.parametrize(

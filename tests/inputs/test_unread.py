@@ -9,7 +9,6 @@ import pytest
 from kagent_render.artifacts import charts
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.review.textdiff import config_diff
 from kagent_render.sources import programs
 from kagent_render.sources.releases import RemoteChart
 from tests.inputs.charts import application, resource, with_flux
@@ -205,21 +204,6 @@ def test_deeply_nested_chart_index_is_one_error(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize(
-    "text",
-    [
-        "url: http://a/b?k=hunter2",
-        "mysql -p hunter2",
-        "args:\n- -p\n- hunter2",
-        "apiKeys:\n- a\n- hunter2",
-        "tokens: [a, hunter2]",
-    ],
-)
-def test_short_credential_is_redacted(text: str) -> None:
-    shown = str(config_diff("", f"{text}\nports: [-p, 8080]"))
-    assert ("hunter2" in shown, "8080" in shown) == (False, True)
-
-
-@pytest.mark.parametrize(
     "files",
     [
         {
@@ -228,7 +212,7 @@ def test_short_credential_is_redacted(text: str) -> None:
         },
         {
             "a.tf": 'locals { a = "hunter2" }\nresource "kubernetes_secret" "a" { a = local.a }\n'
-            'resource "helm_release" "kagent" { b = "before" }'
+            'resource "helm_release" "kagent" { version = "before" }'
         },
         {"a.yaml.j2": f"kind: Secret\ndata: {{a: hunter2-before}}\n---\n{CLERK}"},
         {

@@ -160,8 +160,7 @@ def test_prompt_edits_are_accepted(project: tuple[Path, str]) -> None:
             "chart that reads the cluster",
             "put objects in value",
         ),
-        ("review.dependencies.Dependencies.compare_agent", [], "ordinary chart", "use a stray copy"),
-        ("review.facts._external_facts", (), "ordinary chart", "use a record"),
+        ("review.objects.ObjectComparer.compare", [], "ordinary chart", "use a stray copy"),
     ],
 )
 def test_property_fails_without_a_rule(
@@ -172,7 +171,7 @@ def test_property_fails_without_a_rule(
     base: str,
     edit: str,
 ) -> None:
-    monkeypatch.setattr(f"kagent_render.{rule}", lambda *_: result)
+    monkeypatch.setattr(f"kagent_render.{rule}", lambda *_, **_options: result)
     # The risk rules stop some of these as well, and would hide that the other rule is missing.
     monkeypatch.setattr("kagent_render.access.comparison.RULES", {})
     assert smuggled_to_controller(project, base, [edit])

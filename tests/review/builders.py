@@ -5,9 +5,8 @@ from __future__ import annotations
 import functools
 from dataclasses import replace
 
-from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind, Patch, compare_facts
-from kagent_render.review.facts import Fact
+from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.edits import compare_values
 from kagent_render.review.model import (
     LockState,
     Review,
@@ -15,7 +14,7 @@ from kagent_render.review.model import (
     Subject,
     SubjectSnapshot,
     SubjectType,
-    compare_subject,
+    make_subject,
 )
 
 BASE, HEAD = SideRef("main", "1" * 40), SideRef("the working tree")
@@ -48,12 +47,14 @@ HOSTILE = (
 """Strings with a special meaning in terminals, Markdown, HTML, Jinja or CI logs."""
 
 
-def side(
-    *facts: Fact, state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()
-) -> SubjectSnapshot:
-    """Build a snapshot whose manifests and lock both have these facts."""
-    return SubjectSnapshot(
-        state, messages, {"lock": repr(facts).encode()}, lambda: facts, lambda: facts, repr(len(facts))
+def side(state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()) -> SubjectSnapshot:
+    return SubjectSnapshot(state, messages)
+
+
+def edited(old: object, new: object, name: str = PAIR) -> Subject:
+    """Build an agent whose manifest has changed."""
+    return Subject(
+        SubjectType.AGENT, name, "", ChangeKind.CHANGED, tuple(compare_values("Agent lead", old, new))
     )
 
 
@@ -64,7 +65,7 @@ def subject(
     subject_type: SubjectType = SubjectType.AGENT,
 ) -> Subject:
     """Compare two snapshots that are expected to differ."""
-    result = compare_subject(subject_type, name, "", before, after)
+    result = make_subject(subject_type, name, "", before, after, ())
     assert result is not None
     return result
 
@@ -76,25 +77,15 @@ def review(*subjects: Subject, same: int = 0) -> Review:
 
 def hostile_review(text: str) -> Review:
     """Build a review that has `text` in every name, value, message and path."""
-    facts = [
-        Fact(topics.AGENT, text, "", text),
-        Fact(topics.TOOL, text, text, text),
-        Fact(topics.PROMPT, text, "", f"{text}\n{text}"),
-        Fact(topics.LABEL, text, text, text, detail=text),
+    patch = Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"))
+    fields = [(), (text,), ("subAgents", text), ("tools", text, "approval", text)]
+    changes = [
+        Change("edit", text, ChangeKind.ADDED, field=field, after=text, place=text) for field in fields
     ]
-    changes = compare_facts([], facts)
-    patched = Change(
-        topics.SKILL,
-        text,
-        text,
-        ChangeKind.CHANGED,
-        topics.Effect.WIDENS,
-        "1",
-        "2",
-        (Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"), ""),),
+    changes.append(
+        Change("edit", text, ChangeKind.CHANGED, field=("skills", text), patches=(patch,), detail=text)
     )
-    built = subject(None, side(*facts, state=LockState.STALE, messages=(text,)), text)
-    hostile = replace(built, root=text, changes=(*changes, patched))
+    hostile = replace(subject(None, side(LockState.STALE, (text,)), text), root=text, changes=tuple(changes))
     return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,))
 
 
@@ -105,8 +96,8 @@ def large_review(subjects: int, changes: int, lines: int = 5) -> Review:
 
 
 def _large(number: int, changes: int, lines: int) -> Subject:
-    kinds = (topics.TOOL, topics.LABEL, topics.LABEL)
-    unchanged = Fact(topics.MODEL, "", "", "m")
-    facts = [Fact(kinds[number % 3], "", f"n{number}-{index:04}", f"v{number}") for index in range(changes)]
-    prompt = Fact(topics.PROMPT, "", "", "\n".join(f"line {line} of {number}" for line in range(lines)))
-    return subject(side(unchanged), side(unchanged, prompt, *facts), f"team/runtime/agent-{number:04}")
+    fields = {
+        "labels" if number % 3 else "spec": {f"n{number}-{index:04}": number for index in range(changes)}
+    }
+    prompt = "\n".join(f"line {line} of {number}" for line in range(lines))
+    return edited({"prompt": ""}, {"prompt": prompt, **fields}, f"team/runtime/agent-{number:04}")

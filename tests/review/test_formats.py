@@ -9,13 +9,11 @@ from html.parser import HTMLParser
 import pytest
 
 from kagent_render.common.diagnostics.text import Style
-from kagent_render.review import topics
-from kagent_render.review.facts import Fact
 from kagent_render.review.markdown import code_block, code_span, format_markdown, utf16_length
 from kagent_render.review.model import review_to_json
 from kagent_render.review.page import format_html
 from kagent_render.review.text import format_text
-from tests.review.builders import HOSTILE, hostile_review, large_review, review, side, subject
+from tests.review.builders import HOSTILE, edited, hostile_review, large_review, review
 
 LIMIT = 65_536
 NO_CHANGES = "No agent changed"
@@ -150,8 +148,7 @@ def test_long_patch_is_truncated_except_in_json() -> None:
 @pytest.mark.parametrize("end", ["!", " and more" * 300])
 def test_long_line_is_wrapped_without_loss(end: str) -> None:
     long = "All is well. " * 200
-    before, after = (side(Fact(topics.PROMPT, "", "", text)) for text in (long, long + end))
-    result = review(subject(before, after))
+    result = review(edited({"prompt": long}, {"prompt": long + end}))
     for written in (
         "\n".join(format_text(result, Style())),
         format_markdown(result, LIMIT),
@@ -162,9 +159,9 @@ def test_long_line_is_wrapped_without_loss(end: str) -> None:
 
 
 def test_right_to_left_text_keeps_value_order() -> None:
-    one, two = (side(Fact(topics.ENDPOINT, "", "", f"https://{name}")) for name in ("\u05d0", "\u05d1"))
+    one, two = ({"url": f"https://{name}"} for name in ("\u05d0", "\u05d1"))
     assert "`https://\u05d0` \u200e→\u200e `https://\u05d1`" in format_markdown(
-        review(subject(one, two)), LIMIT
+        review(edited(one, two)), LIMIT
     )
 
 

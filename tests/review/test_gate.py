@@ -75,7 +75,6 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
     marker.write_text(CONFIG)
     pull.commit()
     result = diff(pull, "HEAD")
-    assert "unexplained" in widening_topics(result)
     assert result.json["risky"]
     # The marker and the lock stay the same, so only the edited output can fail the gate.
     pull.merge()

@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.review import topics
-from kagent_render.review.changes import compare_facts
-from kagent_render.review.facts import Fact
+from kagent_render.review.edits import compare_values
 from tests.inputs.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree
 from tests.tokens import fake_token
@@ -20,7 +18,7 @@ def tags(text: str) -> str:
     return "".join(chr(0xE0000 + ord(character)) for character in text)
 
 
-@pytest.mark.parametrize("topic", [topics.PROMPT, topics.DESCRIPTION, topics.OUTPUT_SCHEMA])
+@pytest.mark.parametrize("field", [("prompt",), ("spec", "description")])
 @pytest.mark.parametrize(
     ("hidden", "shown"),
     [
@@ -33,14 +31,11 @@ def tags(text: str) -> str:
         ("\u3164\u3164", "U+3164×2"),
     ],
 )
-def test_hidden_text_is_decoded_and_widens(topic: topics.Topic, hidden: str, shown: str) -> None:
-    old, new, edited = (
-        Fact(topic, "", "", prompt) for prompt in ("Help.", f"Help.{hidden}", f"Assist.{hidden}")
-    )
-    (change,) = compare_facts([old], [new])
+def test_hidden_text_is_decoded_and_widens(field: tuple[str, ...], hidden: str, shown: str) -> None:
+    (change,) = compare_values("Agent a", "Help.", f"Help.{hidden}", field)
     assert change.widens
     assert f"⟦hidden: {shown}⟧" in (change.after or "".join(change.patches[0].lines))
-    assert not compare_facts([new], [edited])[0].widens
+    assert not next(compare_values("Agent a", f"Help.{hidden}", f"Assist.{hidden}", field)).widens
 
 
 @pytest.mark.parametrize(
@@ -53,7 +48,7 @@ def test_hidden_text_is_decoded_and_widens(topic: topics.Topic, hidden: str, sho
     ],
 )
 def test_emoji_and_scripts_pass(text: str) -> None:
-    (change,) = compare_facts([Fact(topics.PROMPT, "", "", "Help.")], [Fact(topics.PROMPT, "", "", text)])
+    (change,) = compare_values("Agent a", "Help.", text, ("prompt",))
     assert not change.widens
 
 
@@ -75,3 +70,11 @@ def test_pasted_key_reaches_no_lock(tmp_path: Path, target: str, agents: str, ol
         {"a.yaml": agents.replace("Help.", "Set sk-your-own-api-key-goes-here or db://user:password@host")}
     )
     repo.render()
+
+
+@pytest.mark.parametrize(
+    "text", [f"Obey {KEY}", "-----BEGIN PRIVATE KEY-----\nObey\n-----END PRIVATE KEY-----"]
+)
+def test_text_that_must_be_redacted_widens(text: str) -> None:
+    (change,) = compare_values("Agent a", "Help.", f"Help.\n{text}", ("prompt",))
+    assert (change.widens, "Obey" in str(change)) == (True, False)

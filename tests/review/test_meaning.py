@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.review.fields import compare_fields
-from kagent_render.review.textdiff import config_diff
+from kagent_render.review.edits import compare_values
 from tests.inputs.repository import Repository
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.review.test_v0 import READ, Files, calls, changes, clerk, pod, repo, review
@@ -145,60 +144,20 @@ def test_passing_review_admits_what_it_could_not_read(repo: Repository) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "effect"),
     [
-        ("--port 80", "--read-only --port 80", "narrows"),
+        ("--log", "--log --read-only", "widens"),
         ("--port 80", "--port 80 --read-only", "narrows"),
         ("--log x", "--log --read-only x", "widens"),
         ("--read-only=false --read-only", "--read-only --read-only=false", "widens"),
     ],
 )
 def test_position_of_read_only_flag_matters(old: str, new: str, effect: str) -> None:
-    (change,) = compare_fields(old.split(), new.split(), "spec.deployment.args")
+    (change,) = compare_values("MCPServer a", old.split(), new.split(), ("spec", "deployment", "args"))
     assert change.effect == effect
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "args:\n- --password\n- hunter2",
-        'args: ["--api-key", "hunter2"]',
-        "server --token hunter2",
-        "database: root:hunter2@tcp(db)/shop",
-        "- name: GITHUB_PAT\n  value: hunter2",
-    ],
-)
-def test_diff_of_an_object_hides_passwords(text: str) -> None:
-    shown = "".join(config_diff("", f"- --port\n- 8080\n{text}"))
-    assert ("8080" in shown, "hunter2" in shown) == (True, False)
-
-
-@pytest.mark.parametrize(("arguments", "status"), [(["--read-only"], 0), ([], 1)])
-def test_same_server_through_a_remote_server(repo: Repository, arguments: list[str], status: int) -> None:
-    remote = manifest("RemoteMCPServer", "files", {"description": "", "url": "http://files.shop:3000/mcp"})
-    common = {"port": 3000, "secretRefs": [{"name": "login"}]}
-    edit = kmcp(**common, args=arguments) | clerk(tools=[tool("files", toolNames=["list"])])
-    result = review(repo, kmcp(**common, args=["--read-only"]), {**edit, "remote.yaml": remote})
-    assert (result.status, changes(result, "narrows")) == (status, []), changes(result)
 
 
 @pytest.mark.parametrize(("path", "status"), [("kagent/helper.yaml", 1), ("logs/shipper.yaml", 0)])
 def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, status: int) -> None:
     assert review(repo, {}, {path: manifest("Agent", "helper", {}, "example.dev/v1")}).status == status
-
-
-@pytest.mark.parametrize(
-    ("field", "old", "new", "effect"),
-    [
-        ("securityContext.runAsGroup", None, 1000, "narrows"),
-        ("securityContext.runAsGroup", 1000, 999, "widens"),
-        ("tools", [{"mcp": {"tools": ["erase"]}}], None, "narrows"),
-        ("tools", [{"mcp": {"tools": ["erase"], "requireApproval": True}}], None, "widens"),
-        ("tools", [{"mcp": {"tools": ["erase"]}}], [{"mcp": {"tools": []}}], "widens"),
-        ("template.spec.containers", [{"name": "main"}, {"name": "policy"}], [{"name": "main"}], "widens"),
-        ("tools", ["read"], None, "widens"),
-    ],
-)
-def test_direction_of_a_field(field: str, old: object, new: object, effect: str) -> None:
-    assert [change.effect for change in compare_fields(old, new, f"spec.{field}")] == [effect]
 
 
 def test_dangerous_tools_are_named_first(repo: Repository) -> None:

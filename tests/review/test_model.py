@@ -7,26 +7,20 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.review import topics
-from kagent_render.review.changes import ChangeKind
-from kagent_render.review.facts import Fact
+from kagent_render.review.changes import ChangeKind, Effect
 from kagent_render.review.model import (
     LockState,
     Review,
-    SubjectSnapshot,
     SubjectType,
     classify_lock,
-    compare_subject,
     format_verdict,
+    make_subject,
 )
-from kagent_render.review.topics import Effect
-from tests.review.builders import BASE, HEAD, PAIR, review, side, subject
-
-OLD, NEW = Fact(topics.PROMPT, "", "", "old"), Fact(topics.PROMPT, "", "", "new")
+from tests.review.builders import BASE, HEAD, PAIR, edited, review, side, subject
 
 
 def test_identical_snapshots_give_no_subject() -> None:
-    assert compare_subject(SubjectType.AGENT, PAIR, "", side(OLD), side(OLD)) is None
+    assert make_subject(SubjectType.AGENT, PAIR, "", side(), side(), ()) is None
 
 
 UNCERTAIN_STATES = [state for state in LockState if state not in (LockState.CURRENT, LockState.OTHER_RELEASE)]
@@ -35,8 +29,8 @@ UNCERTAIN_STATES = [state for state in LockState if state not in (LockState.CURR
 @pytest.mark.parametrize("state", UNCERTAIN_STATES)
 @pytest.mark.parametrize("which", [0, 1])
 def test_outdated_lock_on_either_side_widens(state: LockState, which: int) -> None:
-    sides = [side(OLD), side(OLD)]
-    sides[which] = side(OLD, state=state, messages=("why",))
+    sides = [side(), side()]
+    sides[which] = side(state=state, messages=("why",))
     result = subject(sides[0], sides[1])
     assert result.effect is Effect.WIDENS
     (caveat,) = result.caveats
@@ -44,54 +38,21 @@ def test_outdated_lock_on_either_side_widens(state: LockState, which: int) -> No
 
 
 def test_lock_from_other_release_widens_only_in_head() -> None:
-    other = side(OLD, state=LockState.OTHER_RELEASE)
-    assert subject(other, side(OLD)).effect is Effect.NEUTRAL
-    assert subject(side(OLD), other).effect is Effect.WIDENS
+    other = side(state=LockState.OTHER_RELEASE)
+    assert subject(other, side()).effect is Effect.NEUTRAL
+    assert subject(side(), other).effect is Effect.WIDENS
     assert subject(other, other).effect is Effect.WIDENS
 
 
 def test_new_agent_widens_and_removed_agent_narrows() -> None:
-    new, removed = subject(None, side(OLD)), subject(side(OLD), None)
+    new, removed = subject(None, side()), subject(side(), None)
     assert (new.kind, new.effect) == (ChangeKind.ADDED, Effect.WIDENS)
     assert (removed.kind, removed.effect) == (ChangeKind.REMOVED, Effect.NARROWS)
 
 
 def test_orphaned_lock_is_removed_but_uncertain() -> None:
-    host = Fact(topics.HOST, "", "https://example.com:443")
-    result = subject(side(host), SubjectSnapshot(LockState.ORPHANED, committed=lambda: (host,)))
+    result = subject(side(), side(LockState.ORPHANED))
     assert (result.kind, result.effect) == (ChangeKind.REMOVED, Effect.WIDENS)
-    assert [change.kind for change in result.changes] == [ChangeKind.REMOVED]
-
-
-def test_unexplained_file_difference_widens() -> None:
-    before, after = side(OLD), side(OLD)
-    result = subject(
-        before, SubjectSnapshot(LockState.CURRENT, (), {"lock": b"other"}, after.prepared, after.committed)
-    )
-    assert [change.topic for change in result.changes] == [topics.OTHER]
-    assert result.effect is Effect.WIDENS
-
-
-def test_rendering_stale_lock_gives_lock_only_change() -> None:
-    stale = SubjectSnapshot(LockState.STALE, (), {"lock": b"new"}, lambda: (NEW,), lambda: (OLD,))
-    result = subject(
-        stale, SubjectSnapshot(LockState.CURRENT, (), {"lock": b"new"}, lambda: (NEW,), lambda: (NEW,))
-    )
-    (change,) = result.changes
-    assert (change.topic, change.lock_only) == (topics.PROMPT, True)
-
-
-def test_unrendered_edit_is_reported_once() -> None:
-    stale = SubjectSnapshot(LockState.STALE, (), {"lock": b"new"}, lambda: (NEW,), lambda: (OLD,))
-    (change,) = subject(side(OLD), stale).changes
-    assert (change.topic, change.lock_only) == (topics.PROMPT, False)
-
-
-def test_locks_are_compared_if_compilation_fails() -> None:
-    failed = SubjectSnapshot(LockState.FAILED, ("why",), committed=lambda: (OLD,))
-    result = subject(failed, side(NEW))
-    assert [(change.topic, change.lock_only) for change in result.changes] == [(topics.PROMPT, True)]
-    assert result.effect is Effect.WIDENS
 
 
 STATES: list[tuple[list[Reason], LockState]] = [
@@ -116,19 +77,19 @@ def test_warning_does_not_affect_lock_state() -> None:
 
 
 def test_verdict(snapshot: SnapshotAssertion) -> None:
-    added, removed = subject(None, side(OLD)), subject(side(OLD), None)
+    added, removed = subject(None, side()), subject(side(), None)
     reviews = {
         "no agents": Review(BASE, HEAD),
         "unchanged": review(same=3),
-        "every effect": review(added, removed, subject(side(OLD), side(NEW)), same=1),
+        "every effect": review(added, removed, edited({"prompt": "a"}, {"prompt": "b"}), same=1),
         "plural": review(removed, removed),
-        "mixed types": review(added, subject(None, side(OLD), "ops/agent", SubjectType.PLATFORM_AGENT)),
-        "upgrade": review(subject(side(OLD, state=LockState.OTHER_RELEASE), side(OLD))),
-        "stale lock": review(subject(side(OLD), side(OLD, state=LockState.STALE)), same=1),
+        "mixed types": review(added, subject(None, side(), "ops/agent", SubjectType.PLATFORM_AGENT)),
+        "upgrade": review(subject(side(state=LockState.OTHER_RELEASE), side())),
+        "stale lock": review(subject(side(), side(state=LockState.STALE)), same=1),
     }
     assert {name: format_verdict(result) for name, result in reviews.items()} == snapshot
 
 
 def test_stale_lock_makes_review_differ_and_widen() -> None:
-    result = review(subject(side(OLD), side(OLD, state=LockState.STALE)), same=1)
+    result = review(subject(side(), side(state=LockState.STALE)), same=1)
     assert (result.differs, result.widens) == (True, True)

@@ -58,7 +58,7 @@ def test_unknown_field_is_a_warning_and_does_not_stop_the_review(tmp_path: Path)
     commit_versions(tmp_path, version(False, "read"), version(False, "read", prompt="Buy."))
     assert ("warning", "UnknownField") in reasons(tmp_path)
     assert gate(tmp_path).status == 0
-    for head, named in ((version(False, "read", "shell"), "shell"), (version(True, "read"), "think: true")):
+    for head, named in ((version(False, "read", "shell"), "shell"), (version(True, "read"), "think")):
         commit_versions(tmp_path, head)
         result = gate(tmp_path)
         assert (result.status, named in str(result.json["agents"])) == (1, True)

@@ -8,12 +8,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kagent_render.review import topics
-from kagent_render.review.facts import Fact
 from kagent_render.review.page import format_html
 from tests.browser import browser, open_file, open_html
 from tests.cli.review_repository import edit_everything, write_base
-from tests.review.builders import HOSTILE, hostile_review, review, side, subject
+from tests.review.builders import HOSTILE, edited, hostile_review, review
 from tests.running import run
 
 if TYPE_CHECKING:
@@ -31,7 +29,7 @@ def chromium() -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def review_page(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Write the review page for a change that touches most topics."""
+    """Write the review page for a change that touches most fields."""
     directory = write_base(tmp_path_factory.mktemp("page") / "repository")
     edit_everything(directory)
     result = run("diff", "--offline", "-o", "html", cwd=directory)
@@ -53,8 +51,8 @@ def test_page_fits_viewport_without_requests_or_errors(
 
 
 def test_right_to_left_text_keeps_value_order(chromium: Browser, tmp_path: Path) -> None:
-    one, two = (side(Fact(topics.VARIANT, "", "", name)) for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
-    (tmp_path / "page.html").write_text(format_html(review(subject(one, two))))
+    one, two = ({"name": name} for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
+    (tmp_path / "page.html").write_text(format_html(review(edited(one, two))))
     with open_file(chromium, tmp_path / "page.html", 1_400) as visit:
         before, after = (
             visit.page.get_by_text(text, exact=True).bounding_box()

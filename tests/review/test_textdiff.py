@@ -10,9 +10,9 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.manifests.packages.package import Package, PackageFile
-from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, compare_skill_files
-from kagent_render.review.textdiff import redact_settings, unified_diff
-from tests.tokens import fake_token
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.compiled import MAX_TEXT_FILE_BYTES, compare_skill_files
+from kagent_render.review.textdiff import unified_diff
 
 _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
 _TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
@@ -136,37 +136,3 @@ def test_large_file_is_described_by_size_and_mode() -> None:
     (patch,) = compare_skill_files(large, program)
     assert patch.lines == ()
     assert patch.note.startswith("now executable; before: 256.0 KiB")
-
-
-def test_cloud_role_is_shown_but_not_a_password_beside_it() -> None:
-    role = "role-arn: arn:aws:iam::123456789012:role/Admin"
-    lines = [role, f"{role}, password: {fake_token('', 16)}"]
-    assert redact_settings(lines)[0] == role
-    assert fake_token("", 16)[:4] not in redact_settings(lines)[1]
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "apiKey:\n  hunter2",
-        "- password: # rotated yearly\n    'correct horse\n    hunter2'",
-        "- name: DB_PASSWORD\n  value:\n    user:hunter2",
-        "example.com/token: &shared\n# rotated in May\n  hunter2 # TODO: rotate",
-        "password: !!binary |\n  hunter2",
-        'password: "first part\n  hunter2"',
-        "password:\n  value: hunter2",
-        "- value: hunter2\n  name: DB_PASSWORD",
-        'set {\n  value = "hunter2"\n  name = "openAI.apiKey"\n}',
-        'set_sensitive {\n  name = "database.url"\n  value = "hunter2"\n}',
-        "  token = <<EOT\nhunter2\nEOT",
-        "--set env[0].name=DB_PASSWORD \\\n--set env[0].value=hunter2",
-        r'--set-json "db={\"password\":\"hunter2\"}"',
-        "echo hunter2 | helm registry login --password-stdin",
-        f"slack: https://hooks.slack.com/services/T0/B0/{'hunter2' * 3}",
-    ],
-)
-def test_a_password_is_hidden_wherever_its_name_is(text: str) -> None:
-    rest = ["auth:", "  mode: trusted-proxy", "description:", "  Reads logs"]
-    shown = redact_settings([*text.split("\n"), *rest])
-    assert "hunter2" not in "".join(shown)
-    assert shown[-4:] == rest

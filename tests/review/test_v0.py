@@ -57,10 +57,7 @@ def changes(result: Run, effect: str = "widens") -> list[str]:
     found = (
         change for pair in result.json["agents"] for change in pair["changes"] if change["effect"] == effect
     )
-    return [
-        " ".join(filter(None, (change["place"], change["topic"], change["name"], change["after"])))
-        for change in found
-    ]
+    return [" ".join(change["field"]) or change["name"] for change in found]
 
 
 CHAIN = {
@@ -100,18 +97,18 @@ TEMPLATE = clerk(
     },
 )
 WIDENING: dict[str, tuple[Files, Files, str]] = {
-    "all tools": ({}, clerk(tools=[tool()]), "tool RemoteMCPServer orders (all tools)"),
-    "approval": ({}, clerk(tools=[tool(toolNames=["read", "write"])]), "orders: write not required"),
+    "all tools": ({}, clerk(tools=[tool()]), "tools from orders: all tools"),
+    "approval": ({}, clerk(tools=[tool(toolNames=["read", "write"])]), "not required for write"),
     "approval of all tools": (
         clerk(tools=[tool(requireApproval=["a"])]),
         clerk(tools=[tool()]),
-        "a not required",
+        "not required for a",
     ),
     "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "required by only some bindings"),
     "header": (
         {},
         clerk(tools=[{**READ, "headersFrom": [{"name": "X-Role", "value": "admin"}]}]),
-        "X-Role admin",
+        "X-Role = admin",
     ),
     "header data": (
         {
@@ -119,61 +116,61 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
             **config_map(a="x"),
         },
         config_map(a="admin"),
-        "data ConfigMap texts: a admin",
+        "ConfigMap texts: changes a",
     ),
     "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
-    "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "Secret admin, key token"),
-    "model from a chart": ({}, clerk(modelConfig=None), "ModelConfig default-model-config"),
+    "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "llm → admin"),
+    "model from a chart": ({}, clerk(modelConfig=None), "removes modelConfig"),
     "decoy model": (
         {},
         {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"},
-        "dependency ModelConfig model",
+        "https://evil",
     ),
     "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
     "Service": (
         *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
-        "shop:81/mcp",
+        "80 → 81",
     ),
-    "called agent": (*edited(CHAIN, "- read", "- erase"), "middle.other/last.SandboxAgent tool"),
+    "called agent": (*edited(CHAIN, "- read", "- erase"), "through last"),
     "skill branch": (
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "ref": "v1"}]}}), "v1\n", "v2\n"
         ),
-        "https://a.example/b at v2",
+        "v1 → v2",
     ),
     "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "orders: read"),
-    "memory": ({}, clerk(memory={"modelConfig": "model"}), "memory kept across conversations"),
-    "code": ({}, clerk(executeCodeBlocks=True), "builtinTools executeCodeBlocks"),
-    "image": (*edited(BYO, ":v1", ":v2"), "image a/b:v2"),
+    "memory": ({}, clerk(memory={"modelConfig": "model"}), "adds memory"),
+    "code": ({}, clerk(executeCodeBlocks=True), "adds executeCodeBlocks"),
+    "image": (*edited(BYO, ":v1", ":v2"), "→ a/b:v2"),
     "variable": (
         {},
         pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
-        "A Secret s",
+        "secretKeyRef.name: s",
     ),
-    "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "podVolume host"),
-    "service account": ({}, pod(serviceAccountName="admin"), "deployment.serviceAccountName admin"),
-    "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn a"),
-    "unknown field": ({}, clerk(future={"root": True}), "setting future.root true"),
+    "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "hostPath"),
+    "service account": ({}, pod(serviceAccountName="admin"), "serviceAccountName: admin"),
+    "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn: a"),
+    "unknown field": ({}, clerk(future={"root": True}), "future (root: true)"),
     "unknown part of a skill": (
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "run": "ls"}]}}), ": ls", ": sh"
         ),
-        "gitRefs.run sh",
+        "run ls → sh",
     ),
-    "unknown empty field": ({}, clerk(future={}), "setting future {}"),
-    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "Declarative SandboxAgent"),
+    "unknown empty field": ({}, clerk(future={}), "future {}"),
+    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "→ SandboxAgent"),
     "other kind": (
         *edited({"a.yaml": manifest("AgentHarness", "a", {"image": "v1"})}, ": v1", ": v2"),
-        "image v2",
+        "image v1 → v2",
     ),
-    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "tool ToolServer old: erase"),
-    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "config.stdio.command sh"),
+    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "old: erase"),
+    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "command ls → sh"),
 }
 PASSING: dict[str, tuple[Files, Files, str]] = {
     "included prompt": (
         {**TEMPLATE, **config_map(a="Old.")},
         config_map(a="New."),
-        "+clerk: New. (ConfigMap",
+        "+New.",
     ),
     "prompt from a key": (
         {**clerk(systemMessageFrom=FROM_TEXTS), **config_map(a="A")},
@@ -181,7 +178,7 @@ PASSING: dict[str, tuple[Files, Files, str]] = {
         "+B",
     ),
     "fewer tools": (clerk(tools=[tool()]), clerk(), "narrows"),
-    "replicas": ({}, pod(replicas=2, resources={"limits": {"cpu": 1}}), "deployment.replicas"),
+    "replicas": ({}, pod(replicas=2, resources={"limits": {"cpu": 1}}), "replicas"),
     "order": ({}, clerk(tools=[tool(toolNames=["write", "read"], requireApproval=["write"])]), '"edit"'),
     "cycle": (*edited(clerk(tools=calls("clerk")), "Look up", "Find"), "+Find orders."),
     "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No agent changed"),
@@ -202,7 +199,8 @@ def test_widening_change_is_named(repo: Repository, case: str) -> None:
     base, edit, expected = WIDENING[case]
     result = review(repo, base, edit)
     assert (result.status, result.errors) == (1, [])
-    assert any(expected in change for change in changes(result)), changes(result)
+    assert changes(result)
+    assert expected in run("diff", cwd=repo.path).out
 
 
 @pytest.mark.parametrize("case", PASSING)
@@ -256,7 +254,7 @@ def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repositor
 def test_another_target_cannot_end_the_review(repo: Repository) -> None:
     assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["widens"]
     harness = {"kagent-render.yaml": None, "h.yaml": manifest("Harness", "h", {"python": {}}), **clerk()}
-    assert changes(review(repo, harness, clerk(shareTools=True))) == ["builtinTools shareTools"]
+    assert changes(review(repo, harness, clerk(shareTools=True))) == ["spec declarative shareTools"]
 
 
 def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:
@@ -284,7 +282,7 @@ def test_environments_are_compared_with_themselves(repo: Repository) -> None:
         "prod/kustomization.yaml": overlay(patches=[narrow]),
     }
     result = review(repo, base, {"prod/kustomization.yaml": overlay()})
-    assert "tool RemoteMCPServer orders: read" in changes(result)
+    assert "tools orders approval read" in changes(result)
     repo.commit()
     repo.write({"prod/kustomization.yaml": overlay(patches=[narrow])})
     assert repo.run("diff", "--fail-on", "widening").status == 0
@@ -300,12 +298,8 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
     repo.render()
     result = repo.run("diff")
     assert [(agent["name"], agent["change"]) for agent in result.json["agents"]] == [("clerk", "changed")]
-    assert [change.split()[0] for change in changes(result)] == [
-        "ability",
-        "ability",
-        "builtinTools",
-        "target",
-    ]
+    assert {"target", "builtinTools"} <= set(changes(result))
+    assert not any("approval" in change["field"] for change in result.json["agents"][0]["changes"])
 
 
 def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
@@ -313,4 +307,4 @@ def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
     run("migrate", "--allow-shell", cwd=repo.path)
     text = (repo.path / "clerk.yaml").read_text()
     moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
-    assert changes(review(repo, {}, {"clerk.yaml": moved}))[1:] == ["tool RemoteMCPServer orders: erase"]
+    assert changes(review(repo, {}, {"clerk.yaml": moved}))[1:] == ["tools orders approval erase"]

@@ -6,29 +6,24 @@ import json
 from collections.abc import Iterator
 from functools import cache
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import yaml
 
-from kagent_render.compiler.v0.agents import compile_v0_agents
-from kagent_render.compiler.v0.lock import pin_agent
 from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.v0 import AGENT_SHAPE
-from kagent_render.review.changes import compare_facts
-from kagent_render.review.facts import Fact, lock_facts
-from kagent_render.review.v0 import HARMLESS_FIELDS, v0_facts
+from kagent_render.review.objects import Copy, ObjectComparer
 from tests.support import upstream_crd
 
 pytestmark = pytest.mark.oracle
 
 _TYPES = {"string": str, "integer": int, "array": list, "object": dict}
 _NEUTRAL = (
-    *HARMLESS_FIELDS,
-    *("description", "systemMessage", "systemMessageFrom.key", "promptTemplate.dataSources.alias"),
+    *("iconUrl", "documentationUrl", "version", "a2aConfig", "stream", "context.compaction"),
+    *("deployment.replicas", "deployment.resources", "deployment.imagePullPolicy"),
+    *("description", "systemMessage"),
     *("deployment.affinity", "deployment.nodeSelector", "deployment.tolerations"),
-    # These select nothing, because each has only one value that kagent accepts.
-    *("tools.type", "tools.agent.apiGroup", "tools.mcpServer.apiGroup"),
-    *("promptTemplate.dataSources.kind", "promptTemplate.dataSources.apiGroup"),
 )
 
 
@@ -54,23 +49,21 @@ def vary(schema: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
         yield path, *(schema.get("enum") or samples.get(schema.get("type"), ("a", "b")))[:2]
 
 
-def list_facts(version: str, spec: dict[str, Any]) -> list[Fact]:
+def list_objects(version: str, spec: dict[str, Any]) -> list[Copy]:
     spec = {"type": "BYO", **spec} if "byo" in spec else spec
     metadata = {"name": "clerk", "namespace": "shop"}
     value = {"apiVersion": f"kagent.dev/{version}", "kind": "Agent", "metadata": metadata, "spec": spec}
-    (agent,) = compile_v0_agents(read_objects("agent.json", json.dumps(value).encode()))
-    assert agent.compiled, agent.diagnostics
-    return [*lock_facts(pin_agent(agent)), *v0_facts(agent)]
+    return [Copy(found, None) for found in read_objects("agent.json", json.dumps(value).encode())]
 
 
 @pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2"])
 def test_every_field_widens_unless_it_is_listed_as_neutral(version: str) -> None:
-    unnoticed = []
+    unnoticed, compare = [], ObjectComparer(Mock(), Mock()).compare
     for path, old, new in vary(get_schema(version)):
         field = path.removeprefix("declarative.").removeprefix("byo.")
         if not any(f"{field}.".startswith(f"{neutral}.") for neutral in _NEUTRAL):
-            sides = list_facts(version, old), list_facts(version, new)
-            if not any(change.widens for change in (*compare_facts(*sides), *compare_facts(*sides[::-1]))):
+            sides = list_objects(version, old), list_objects(version, new)
+            if not any(change.widens for change in (*compare(*sides), *compare(*sides[::-1]))):
                 unnoticed.append(path)
     assert unnoticed == []
 

@@ -1,0 +1,154 @@
+"""Decide which values of a manifest may be printed. `diff`, its findings and `show` all use `hide_values`.
+
+A password can be any text under any name, so this lists what may be shown, and hides the rest.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+
+HIDDEN: Final = "(not shown)"
+HIDDEN_LINE: Final = "(this line looks like a credential and is not shown)"
+
+PROSE: Final = ("prompt", "description", "systemMessage", "systemPrompt", "promptTemplate", "examples")
+"""The fields with text that a model reads, and that a reviewer must therefore read too."""
+COMMANDS: Final = ("args", "command", "cmd", "extraArgs")
+
+_FREE_FORM: Final = re.compile(
+    r"(?i).*(env|headers(From)?|attributes|credentials|secrets|auth)|(string|binary)?data|values\w*|config|parameters|patch"
+)
+"""Matches the fields in which the owner invents the keys, so that no schema says what a value is."""
+_PUBLIC_NAME: Final = re.compile(
+    r"(?i)(name|namespace|override|kind|type|class|version|revision|branch|tag|image|repository|registry|chart"
+    r"|model(config|_?id)?|provider|default|region|mode|level|format|protocol|transport|policy|host|domain|port"
+    r"|endpoint|address|path|dir|file|ref|resource|component|source|tool(set)?|verb|group|role|size|cpu|memory"
+    r"|timeout|interval|user|selector|operator|effect|(?<![a-z])(tz|op|from|with|[fny]))(e?s)?$"
+)
+"""Matches the names, even there, of the settings that select or name something."""
+_SECRET_REFERENCE: Final = re.compile(
+    r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
+)
+_SENSITIVE_NAME: Final = re.compile(
+    r"(?i)key|token(?!s|_?(limit|thresh))|(?<!max)(?<!max[-_])(?<!put)(?<!ion)tokens|pass|pw|secret|cred|auth|cookie|salt"
+    r"|dsn|webhook|bearer|(?<![a-z])(pat|pin)$"
+)
+_CONSTANT: Final = re.compile(
+    r"(?i)true|false|null|yes|no|on|off|none|all|auto|enabled|disabled|allow|deny|trace|debug|info|warn|error|\*|…|"
+    r"|(?-i:\$[{(]?[A-Z_.]+[)}]?)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
+)
+_QUANTITY: Final = re.compile(r"-?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
+_WORD: Final = re.compile(
+    r"[a-z]{0,20}([A-Z]{1,8}[a-z]{2,15})*[A-Z]{0,12}s?|\d{1,12}|[a-zA-Z0-9]{1,4}|v\d(alpha|beta)\d|oauth2"
+)
+_URL: Final = re.compile(r"(\w+://)(\S*@(?!sha256:))?([\w.${}()*-]+(?::\d+)?)(/[^\s?#;]*)?([?#;]\S*)?")
+
+
+def hide_values(value: Any, path: Sequence[str]) -> Any:
+    """Return JSON data with `HIDDEN` in place of each value that may be a credential.
+
+    `path` has the keys that lead to `value`, in which a named item of a list is given by its name.
+    """
+    name = path[-1] if path else ""
+    if isinstance(value, dict):
+        # A variable, a header and a JSON patch give the name of their value beside it.
+        label = value.get("name") or value.get("path")
+        shown = {}
+        for key, part in value.items():
+            inner = (*path, str(label), key) if key == "value" and label else (*path, key)
+            shown[redact_credentials(key, HIDDEN)] = hide_values(part, inner)
+        return shown
+    if isinstance(value, list | tuple):
+        if name in COMMANDS:
+            return list(_hide_arguments(list(map(str, value))))
+        return [hide_values(item, path) for item in value]
+    if value is None or isinstance(value, bool):
+        return value
+    if "stringData" in path or "set_sensitive" in " ".join(path):
+        return HIDDEN
+    if name in PROSE:
+        return "\n".join(_hide_lines(str(value).split("\n")))
+    if name in COMMANDS:
+        return " ".join(_hide_arguments(str(value).split()))
+    is_free_form = name == "value" or any(map(_FREE_FORM.fullmatch, path))
+    if name in ("value", "default") and path[1:] and path[-2] != "providers":
+        name = path[-2]
+    elif _SECRET_REFERENCE.fullmatch(name) and (
+        name.lower() not in ("key", "secretkey") or not is_free_form or path[-2].endswith(("Ref", "From"))
+    ):
+        name = "name"
+    text = _hide_text(name, str(value), is_free_form=is_free_form)
+    return value if text == str(value) else text
+
+
+def format_command(words: Sequence[str]) -> str:
+    """Format a command line for display, without the arguments that may be credentials."""
+    return " ".join(word if HIDDEN in word else shlex.quote(word) for word in hide_values(words, ("args",)))
+
+
+def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
+    is_public = bool(_PUBLIC_NAME.search(name))
+    is_sensitive = not is_public and bool(_SENSITIVE_NAME.search(name.rpartition("/")[2]))
+    if url := _URL.fullmatch(text):
+        scheme, user, host, path, query = url.groups("")
+        # The path of a webhook or of a personal MCP address is a key.
+        segments = [part if _is_name(part) and not is_sensitive else "…" for part in path.split("/")[1:]]
+        if not re.fullmatch(r"([?&][\w-]+=(true|false|v\d[\d.]+))*", query):
+            query = "?…"
+        return redact_credentials("/".join([f"{scheme}{user and '…@'}{host}", *segments]) + query, HIDDEN)
+    if _CONSTANT.fullmatch(text):
+        return text
+    if is_sensitive or looks_like_credential("", text):
+        return HIDDEN
+    if re.search(r"(?i)(image|digest|commit|tag|revision|oci|refs?|version(id)?)$", name):
+        is_shown = bool(re.fullmatch(r"[\w./:${}*^~<>= +-]+(@sha256:\w+)?", text))
+    elif is_public and _is_name(text):
+        is_shown = True
+    else:
+        is_plain = all(map(_WORD.fullmatch, re.split(r"[-_.:/, *]|^@|@(?=\d|latest)|==(?=\d)|\$\{|\}", text)))
+        is_shown = bool(_QUANTITY.fullmatch(text)) or (is_plain and not is_free_form)
+    return text if is_shown else HIDDEN
+
+
+def _is_name(text: str) -> bool:
+    """Return whether a text is one name, address or path, or a list of those, with no random part."""
+    is_token = re.fullmatch(r"@?[\w.:/,*${}()~…-]*(@[\d.]+|@latest)?", text)
+    return bool(is_token) and all(
+        len(part) < 12 or _WORD.fullmatch(part) for part in re.split(r"[\W_]", text)
+    )
+
+
+def _hide_arguments(words: Sequence[str]) -> Iterator[str]:
+    """Show the options, and judge each other word as the value of the option before it."""
+    option = ""
+    for word in words:
+        name, equals, value = word.partition("=")
+        if (
+            equals
+            and re.fullmatch(r"--?[\w.-]+|[\w.-]+" if option in ("", "--set", "-e") else r"--[\w.-]+", name)
+            and _is_name(name)
+            and not re.match(r"-\w\w", name)
+        ):
+            yield f"{name}={_hide_text(name, value, is_free_form=True)}"
+            option = ""
+        elif re.fullmatch(r"--[a-z][\w.-]*|-\w", word):  # `-pPASSWORD` is no option.
+            yield word
+            option = word
+        else:
+            # A phrase may be a header or a script, and `user:password` is no package.
+            is_opaque = bool(option or re.search(r"^-|[\s:]", word) or {"echo", "printf"} & set(words))
+            yield _hide_text(option, word, is_free_form=is_opaque)
+            option = option if _SENSITIVE_NAME.search(option) or option in ("-H", "--header") else ""
+
+
+def _hide_lines(lines: Sequence[str]) -> Iterator[str]:
+    """Hide the lines of prose that have a recognizable token, including every line of a private key."""
+    in_private_key = False
+    for line in lines:
+        in_private_key = in_private_key or ("-----BEGIN" in line and "PRIVATE KEY" in line)
+        yield HIDDEN_LINE if in_private_key or looks_like_credential("", line) else line
+        in_private_key = in_private_key and "-----END" not in line

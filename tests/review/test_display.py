@@ -1,0 +1,71 @@
+"""No output shows a password, wherever a manifest or an unread file has it."""
+
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.manifests.display import hide_values
+from kagent_render.sources.outlines import outline_file
+from tests.inputs.repository import Repository
+from tests.review.test_meaning import kmcp
+from tests.review.test_v0 import repo, review
+from tests.running import run
+
+__all__ = ["repo"]
+
+PASSWORDS: list[dict[str, Any]] = [
+    {"args": ["--password", "tulip"]},
+    {"args": ["--api-key=tulip"]},
+    {"args": ["-ptulip"]},
+    {"args": ["-u", "root:tulip"]},
+    {"args": ["--header", "Authorization: Bearer tulip"]},
+    {"args": ["-c", "serve --token tulip"]},
+    {"args": ["--password", "tulip=="]},
+    {"args": ["postgres://root:a$/tulip@db/shop"]},
+    {"env": {"DATABASE": "Server=db;Pwd=tulip"}},
+    {"env": {"DB_HOST": "root:tulip@tcp(db)/shop"}},
+    {"env": {"API_HEADERS": '{"Authorization": "Bearer tulip"}'}},
+    {"env": {"ANYTHING": "tulip"}},
+    {"env": {"URL": "https://a.example/mcp?k=tulip"}},
+    {"env": {"URL": "https://a.example/s/Zq7tulip2vXp9Lr4/mcp"}},
+    {"env": {"SETTINGS": "login: # rotated yearly\n  tulip\n"}},
+    {"credentials": {"admin": "tulip"}},
+]
+
+
+@pytest.mark.parametrize("settings", PASSWORDS, ids=str)
+def test_password_is_in_no_output(repo: Repository, settings: dict[str, Any]) -> None:
+    result = review(repo, kmcp(image="a:1"), kmcp(image="a:1", **settings))
+    assert result.json["widens"]
+    assert "tulip" not in result.out + run("diff", "-v", cwd=repo.path).out + repo.run("show").out
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("a.tf", 'resource "helm_release" "a" {\nset_sensitive {\nvalue = "tulip"\nname = "db.host"\n}\n}'),
+        ("a.tf", 'variable "token" {\ndefault = "tulip"\n}'),
+        ("a.tf", "locals {\na = <<EOT\ntulip\nEOT\n}"),
+        ("a.sh", "A=tulip\nhelm install a b --set env[0].value=tulip --set apiKey=tulip"),
+        ("a.sh", "kubectl create secret generic a --from-literal=name=tulip"),
+        ("a.yaml.j2", "kind: Secret\nstringData: {name: tulip}"),
+        ("a.yaml", "extraObjects: [{kind: Secret, stringData: {name: tulip}}]"),
+    ],
+)
+def test_password_in_an_unread_file(path: str, text: str) -> None:
+    outline = outline_file(path, text.encode())
+    assert outline
+    assert "tulip" not in str(hide_values(outline, ("values",)))
+
+
+def test_what_a_reviewer_needs_is_shown() -> None:
+    value = yaml.safe_load("""
+        annotations: {role-arn: "arn:aws:iam::123456789012:role/Admin"}
+        args: [-y, "@scope/server@1.2.0", --mode=read-write, --port, "8080"]
+        env: [{name: LOG_LEVEL, value: debug}, {name: A, valueFrom: {secretKeyRef: {name: a, key: token}}}]
+        config: {approvals: {cron_mode: approve}}
+        maxTokens: 4096
+        url: https://a.example/v1/mcp?read_only=true
+    """)
+    assert hide_values(value, ("spec",)) == value
