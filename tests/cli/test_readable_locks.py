@@ -13,6 +13,8 @@ import yaml
 from kagent_render import load_revision
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import document_revision
+from kagent_render.compiler.lock.pin import lock_pins
+from kagent_render.manifests.toolpins import PinnedTool, ToolPin
 from tests.cli.shop import IMAGE, SERVER, Shop, sub_agent
 from tests.compiler.lock.locks import to_version_1
 from tests.inputs.repository import Repository
@@ -111,10 +113,19 @@ def test_names_model_and_tools_in_a_short_diff(tmp_path: Path, target: str) -> N
 )
 def test_adding_a_pinned_tool_is_a_short_diff(tmp_path: Path, addition: str) -> None:
     repo, lock = copy_example("oncall", tmp_path)
+    same_tools = "{server: {kind: RemoteMCPServer, name: cluster}, tools: [events_list, pods_list, pods_log]}"
+    edit(repo.path / "agents/writer.yaml", "spec:\n", f"spec:\n  tools: [mcp: {same_tools}]\n")
+    repo.render()
     before = lock.read_text()
     edit(repo.path / "agents/assistant.yaml", "pods_log]", addition)
     repo.render()
     assert 0 < count_changed_lines(before, lock.read_text()) <= 12
+
+
+def test_agents_share_the_definitions_of_a_large_server() -> None:
+    pin = ToolPin("shop", "orders", {f"t{index}": PinnedTool({"name": f"t{index}"}) for index in range(51)})
+    (entry,) = lock_pins([("", "orders", pin), ("aide", "orders", pin)])
+    assert entry.used_by == ("", "aide")
 
 
 @pytest.mark.parametrize("target", TARGETS)
@@ -154,6 +165,7 @@ def test_says_what_is_unknown(tmp_path: Path, target: str) -> None:
         ("kagent/v0", "https://me:1/hunter2@a.example/mcp", "(not shown)"),
         ("kagent/v0", "https://me:hunter2?@a.example/mcp", "(not shown)"),
         ("kagent/v0", "https://a.example/s/Zk8hunter2Qx7Lm0Pw/mcp", "https://a.example/s/(not shown)/mcp"),
+        ("kagent/v0", "https://a.example/Zk8hunter2-Qx7_Lm0Pw", "https://a.example/(not shown)"),
     ],
 )
 def test_holds_no_query_password_or_header(tmp_path: Path, target: str, url: str, shown: str) -> None:

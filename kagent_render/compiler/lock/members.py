@@ -61,8 +61,9 @@ def public_url(url: str) -> str:
         return NOT_SHOWN
     segments = []
     for segment in parts["path"].split("/"):
-        # Some hosted MCP servers take their key as a segment of the path.
-        is_key = re.search("[A-Za-z0-9]{12}", segment) and looks_like_credential("KEY", segment)
+        # Some hosted MCP servers take their key as a segment of the path. In URL-safe Base64, `-` and `_`
+        # can break it into short runs, but then it has capitals, unlike a Kubernetes name.
+        is_key = re.search("[A-Za-z0-9]{12}|[A-Z]", segment) and looks_like_credential("KEY", segment)
         segments.append(NOT_SHOWN if is_key else segment)
     return redact_credentials((parts["scheme"] or "") + parts["host"] + "/".join(segments), NOT_SHOWN)
 

@@ -43,6 +43,9 @@ from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
 from kagent_render.manifests.toolpins import ToolPin, digest_definitions
 
+_MAX_NAMED_TOOLS = 50
+"""How many tools one binding can name, according to kagent's CRDs."""
+
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
     """Build the lock for a compiled agent. The caller adds the revision digest."""
@@ -151,16 +154,19 @@ def _pin_inputs(compiled: CompiledPair) -> tuple[LockedInput, ...]:
 
 
 def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
-    """Build a lock entry for each distinct set of reviewed MCP tool definitions that the agents use.
+    """Build a lock entry for each set of reviewed MCP tool definitions that an agent uses.
 
     The entries keep the order of the bindings, so that adding a tool does not move one in the lock.
     """
-    users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
+    users: defaultdict[tuple[str, tuple[str, ...], str], set[str]] = defaultdict(set)
     for path, server, pin in selections:
-        users[server, pin.lines].add(path)
+        # A shared entry would be copied whole when one of its agents gains a tool. Only a large server's
+        # complete list is shared, because copies of it could exceed the size limit of a Kubernetes object.
+        owner = path if len(pin.tools) <= _MAX_NAMED_TOOLS else ""
+        users[server, pin.lines, owner].add(path)
     return tuple(
         LockedPin(server, digest_definitions(lines), tuple(sorted(paths)), tools=lines)
-        for (server, lines), paths in users.items()
+        for (server, lines, _), paths in users.items()
     )
 
 
