@@ -131,8 +131,8 @@ def format_render_summary(report: ProjectReport, *, stopped: bool) -> str:
     """
     if _is_untouched(report, stopped=stopped):
         return "nothing was written" + ("" if _has_failed(report) else ", because another project failed")
-    if report.root.is_review_only and not report.agents:
-        return "the configuration is for review only; to write locks, set `spec.target`"
+    if report.root.is_review_only:
+        return "for review only; to write locks, set `spec.target`, or `spec.kubeVersion` for plugins"
     written = _format_changes(len(report.changed) - report.removed, report.removed)
     changes = _format_staging_summary(report) if report.unstaged else written
     return f"{format_prepared(report)}, {changes}"

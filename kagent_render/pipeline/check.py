@@ -120,10 +120,9 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         open_render_cache(enabled=options.uses_render_cache) as cache,
     ):
         sources = found
-        # Reviews infer the target of these agents, as they do without a configuration. PlatformAgents need
-        # no target, and a local run should report that it is missing.
-        is_compiled = local or any(document.ref.kind == "PlatformAgent" for document in found.documents)
-        if root.is_review_only and not is_compiled:
+        # Reviews infer the target of these agents, as they do without a configuration.
+        # A local run should report that it is missing.
+        if root.is_review_only and not local:
             # A mistyped entry point would otherwise leave its agents out in silence.
             mistakes = [item for item in found.diagnostics if item.source and item.source.path == CONFIG_FILE]
             sources = Sources((), tuple(mistakes), found.kustomizations)
