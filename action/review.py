@@ -284,10 +284,8 @@ class Record:
         """Follow the label. Any run can do this, because a later event may cancel the label's own run."""
         if label is None:
             self.approved = []
-        elif label != (
-            self.labeled_by,
-            self.labeled_at,
-        ):  # A label counts once, however often a job is rerun.
+        # A label counts once, however often a job is rerun.
+        elif label != (self.labeled_by, self.labeled_at):
             self.labeled_by, self.labeled_at = label
             seen = sorted(key for key, since in self.shown.items() if since <= label.time)
             self.approved = seen if may_approve(label.actor, pull) else []
@@ -390,6 +388,10 @@ def judge_pull_request(review: Review, report: str, event: Json) -> Verdict:
         with suppress(ApiError):
             write_comment(comment, record, f"{report}\n{verdict.text}")
             return verdict
+    # The reviewer has read the old comment, so an outage must not extend the label to newer findings.
+    if comment:
+        annotate("warning", "cannot update the comment; check the job's `permissions`, and rerun it")
+        return verdict
 
     # A fork's token is read-only. Without a comment, the label approves the commit to which it is added.
     annotate("notice", "cannot comment, so a label approves only its own run; see the job summary")

@@ -31,7 +31,7 @@ def diff_staged(options: RunOptions, progress: Progress, output_branch: str | No
     merged: list[str] = []
     if pushed := os.environ.get("PRE_COMMIT_LOCAL_BRANCH"):
         # A push replaces the remote's commit, even if it is forced. The first push has no range.
-        merged = _list_published_parents(git, f"{base}..{head}") if base else []
+        merged = _list_published_parents(git, base, head) if base and head else []
         base, head = base or EMPTY_TREE, head or pushed
     elif base and head:
         # As pre-commit does, start from the merge base unless a shallow clone lacks it.
@@ -44,21 +44,25 @@ def diff_staged(options: RunOptions, progress: Progress, output_branch: str | No
     review = diff_revisions(base, head, options, progress, output_branch, use_fork_point=False)
     for parent in merged:
         if review.widens:
-            click.echo(f"note: risks that the merged commit {parent[:12]} had are left out", err=True)
+            click.echo(f"note: risks that {parent[:12]} already had are left out", err=True)
             other = diff_revisions(parent, head, options, progress, output_branch, use_fork_point=False)
             review = _keep_common_findings(review, other) if other.widens else other
     return review
 
 
-def _list_published_parents(git: GitRunner, commits: str) -> list[str]:
-    """List the commits that a range merges and that the remote has already, as after merging `main`."""
-    remote = f"refs/remotes/{os.environ.get('PRE_COMMIT_REMOTE_NAME')}"
-    published = []
-    for line in git.run("rev-list", "--merges", "--parents", commits, "--").text.splitlines():
-        for parent in line.split()[2:]:
-            if git.run("for-each-ref", "--contains", parent, remote).text:
-                published.append(parent)
-    return published
+def _list_published_parents(git: GitRunner, base: str, head: str) -> list[str]:
+    """List the remote's commits that a push brings in, as after merging `main` or rebasing onto it."""
+    remote = f"--remotes={os.environ.get('PRE_COMMIT_REMOTE_NAME')}"
+    pushed = set(git.run("rev-list", f"{base}..{head}", "--").text.split())
+    unpublished = set(git.run("rev-list", head, "--not", base, remote, "--").text.split())
+    is_forced = bool(git.run("rev-list", "--max-count=1", f"{head}..{base}", "--").text)
+    brought = set()
+    for line in git.run("rev-list", "--parents", f"{base}..{head}", "--").text.splitlines():
+        commit, *parents = line.split()
+        if commit in unpublished:
+            # A rebase has the other branch as its first parent.
+            brought.update(parents if is_forced else parents[1:])
+    return sorted(brought & (pushed - unpublished))
 
 
 def _keep_common_findings(review: Review, other: Review) -> Review:

@@ -48,6 +48,14 @@ def test_label_does_not_approve_what_was_shown_after_it(github: GitHub) -> None:
     assert github.deliver(labeled) == 1
 
 
+def test_failed_update_of_the_comment_approves_nothing_unseen(github: GitHub) -> None:
+    github.gain()
+    github.send("opened")
+    github.gain("k8s_apply_manifest")
+    github.refused = "PATCH"
+    assert github.send("labeled", "bob") == 1
+
+
 def test_only_the_start_of_our_own_comment_is_a_record(github: GitHub) -> None:
     github.comments += [{"id": 0, "user": {"login": "ann"}, "body": "Ping"}] * 100
     approve(github)

@@ -343,3 +343,11 @@ def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path)
     assert "ops/medic" in hooks.call(risk_repo, *push).stdout
     git(risk_repo, "push", "--quiet", "--no-verify", "origin", "risky")
     assert "Passed" in hooks.call(risk_repo, *push).stdout
+
+    git(risk_repo, "reset", "--quiet", "--hard", "HEAD^")
+    git(risk_repo, "push", "--quiet", "--no-verify", "--force", "origin", "main")
+    git(risk_repo, "rebase", "--quiet", "risky")
+    assert "Passed" in hooks.call(risk_repo, *push, "--force", "--dry-run").stdout
+    add_tool(risk_repo, "k8s_apply_manifest")
+    git(risk_repo, "commit", "--quiet", "--all", "--no-verify", "--message", "gain")
+    assert "k8s_apply_manifest" in hooks.call(risk_repo, *push, "--force").stdout
