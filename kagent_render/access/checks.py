@@ -28,6 +28,11 @@ _LOGIN_FIELD: Final = re.compile(
 """Matches the logins of Gateway API, Envoy Gateway, kgateway, agentgateway and Traefik."""
 
 
+_PRODUCT: Final = re.compile(
+    r"agentgateway|kgateway|envoy|istio|traefik|nginx|haproxy|cilium|kong|tailscale|\balb\b"
+)
+
+
 class Request(NamedTuple):
     """Which of an entrance's hosts, Gateways and rules a request uses. `listener` is empty for all."""
 
@@ -53,7 +58,8 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
     # The filters of a route's other rules do not see this request.
     rule = replace(hops[0], value={**hops[0].value, "spec": request.rule})
     for middleware in environment.graph.list_middleware(rule):
-        found += ((check, middleware) for check in _read_features(middleware.value.get("spec")))
+        if all(_may_read(proxy, middleware.ref.group) for proxy in (hops[0], *request.gateways)):
+            found += ((check, middleware) for check in _read_features(middleware.value.get("spec")))
     for entry in get_list(request.rule, "filters"):
         found += ((check, hops[0]) for check in _read_features(entry))
 
@@ -80,6 +86,14 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
     return tuple(sorted(checks))
 
 
+def _may_read(route: Document, setting: str) -> bool:
+    """Return False if the class of an Ingress or Gateway names another product than a setting does."""
+    classes = [get_field(route.value, "spec", key) for key in ("ingressClassName", "gatewayClassName")]
+    classes.append(get_field(route.value, "metadata", "annotations", "kubernetes.io/ingress.class"))
+    products, owners = set(_PRODUCT.findall(str(classes))), set(_PRODUCT.findall(setting))
+    return not (products and owners) or not products.isdisjoint(owners)
+
+
 def _list_policies(environment: Environment, hop: Document, request: Request) -> list[Document]:
     """Return the policies of an object that certainly act on a request."""
     section = request.listener if hop.ref.kind == "Gateway" else request.rule.get("name")
@@ -92,7 +106,12 @@ def _list_policies(environment: Environment, hop: Document, request: Request) ->
         ]
         # A policy that has neither a namespace nor a target may well be another application's.
         applies = None in sections or section in sections if sections else policy.ref.namespace
-        if applies and not is_dry_run(policy):
+        proxies = request.gateways if hop.ref.kind.endswith(("Gateway", "Route")) else ()
+        if (
+            applies
+            and not is_dry_run(policy)
+            and all(_may_read(proxy, policy.ref.group) for proxy in proxies)
+        ):
             policies.append(policy)
     return policies
 
@@ -114,10 +133,17 @@ def _read_own_checks(hop: Document) -> Iterator[str]:
     holder = (
         hop.value.get("metadata") if is_balancer or hop.ref.kind == "Ingress" else spec.get("infrastructure")
     )
-    for key, value in as_mapping(get_field(holder, "annotations")).items():
-        name = key.rpartition("/")[2]
-        if re.fullmatch(ADDRESS_ANNOTATION, name) and _limits_addresses(value):
-            yield "an address list"
+    annotations = {
+        key.rpartition("/")[2]: value
+        for key, value in as_mapping(get_field(holder, "annotations")).items()
+        if _may_read(hop, key)
+    }
+    ranges = [value for name, value in annotations.items() if re.fullmatch(ADDRESS_ANNOTATION, name)]
+    if _limits_addresses(ranges):
+        yield "an address list"
+    elif ranges and annotations.get("satisfy") == "any":
+        return  # A caller needs to pass only one check, and every address passes.
+    for name, value in annotations.items():
         for check, pattern in _ANNOTATIONS.items():
             if re.fullmatch(pattern, f"{name}={value}".strip()):
                 yield check

@@ -143,6 +143,13 @@ def list_bots(environment: Environment, namespace: str, name: str) -> Iterator[E
         for bot in environment.graph.callers.get((home, name), ()):
             step = step_at(bot, "spec")
             yield Entrance(f"calls from {step.text}", frozenset(), frozenset(), (step,))
+            for service in environment.graph.list_services(bot):
+                for entrance in list_entrances(
+                    environment, service.ref.namespace or "", service.ref.name or ""
+                ):
+                    yield entrance._replace(
+                        way=f"{entrance.way} → {step.text}", steps=(*entrance.steps, step)
+                    )
 
 
 def list_entrances(environment: Environment, namespace: str, name: str) -> Iterator[Entrance]:

@@ -312,8 +312,9 @@ def format_claim_templates(profiles: Iterable[Profile]) -> Iterator[str]:
             server = tool.server
             if power.ability is Ability.UNKNOWN and server and not server.is_cataloged(tool.name):
                 holder = server.claims.step.document or server.origin.document
-                if holder and server.claims.find(tool.name) is None:
-                    place = str(step_at(holder, "metadata"))
+                if server.claims.find(tool.name) is None:
+                    missing = f"the server {server.namespace}/{server.name}, after you add it to Git"
+                    place = str(step_at(holder, "metadata")) if holder else missing
                     entries.setdefault(place, dict(server.claims.by_name))[tool.name] = {Ability.UNKNOWN}
     for place, tools in entries.items():
         yield from ("", f"To classify its tools, annotate {place}:", f"  {ANNOTATION}: |")

@@ -27,11 +27,12 @@ _LEGEND: Final = {
     "+": "+: indirect",
     "~": "~: assumed",
     "": "write: changes by other tools",
-    "?": "?: not ruled out; `show AGENT` prints the annotation that classifies its tools",
+    "?": "?: not ruled out; `show AGENT` says how to classify its tools",
     "*": "*: the worst of its environments",
 }
 _LOGINS: Final = {
     "none": "none: whoever reaches kagent can use every agent",
+    "trusted-proxy": "trusted-proxy: kagent verifies no token, so it is open wherever no check is found",
     "unknown": "unknown: kagent's controller was not found",
 }
 _PAGE: Final = """\
@@ -143,7 +144,7 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
     def locate(text: str, names: list[str]) -> str:
         return text if len(names) >= len(installations) else f"{text} in {format_names(names)}"
 
-    login = "; ".join(locate(mode, names) for mode, names in sorted(logins.items()))
+    login = [locate(_LOGINS.get(mode, mode), names) for mode, names in sorted(logins.items())]
     shells = [shell for installation in installations for shell in installation["shells"]]
     shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none built in"
     if any(shell["harness"] for shell in shells):
@@ -152,7 +153,7 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
         locate(way + " (no deployer found)" * lacks_deployer, list(dict.fromkeys(names)))
         for (lacks_deployer, _, way), names in sorted(entrances.items())
     ]
-    rows = {"Login": [_LOGINS.get(login, login)], "Shell": [shell], "Entrances": ways or ["none found"]}
+    rows = {"Login": login, "Shell": [shell], "Entrances": ways or ["none found"]}
     ignored: dict[str, list[str]] = {}
     for entry in (entry for installation in installations for entry in installation["ignoredValues"]):
         ignored.setdefault(entry["path"], []).append(entry["value"])

@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import MemoryFiles, Reader
+from kagent_render.common.fs import MemoryFiles, Reader, SkipReason
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
 from kagent_render.manifests.objects import is_foreign_agent
@@ -222,8 +222,15 @@ class RepositoryView:
                     " in kagent-render.yaml; otherwise use `--cluster`"
                 )
                 gaps.setdefault(gap.path, replace(gap, remedy=remedy, listing=None))
-            elif gap.grants:
+            elif gap.grants and not gap.is_one_value:
                 gaps.setdefault(gap.path, gap)
+        for path, entry in () if has_controller else self.inventory.unreadable.items():
+            if entry.reason is SkipReason.SUBMODULE and not self.is_excluded(path):
+                message, remedy = (
+                    "this submodule may install kagent",
+                    "run the command in its repository, or use `--cluster`",
+                )
+                gaps.setdefault(path, Gap(path, Reason.SOURCE_UNREADABLE, message, remedy, frozenset(), None))
         for plugin in self.inventory.graph.find("AgentPlugin", None, "*"):
             if not self.inventory.graph.find("PlatformAgent", plugin.ref.namespace, "*"):
                 message = "this AgentPlugin extends a PlatformAgent that is not in the repository"

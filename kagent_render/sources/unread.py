@@ -92,7 +92,9 @@ _SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecu
 _LIST_THE_CHART: Final = (
     "list the chart and its values in `spec.entrypoints` of kagent-render.yaml, or use `--cluster`"
 )
-_USE_MANIFESTS: Final = f"{USE_THE_CLUSTER}; if it deploys no agent, exclude it in `spec.sources`"
+_USE_MANIFESTS: Final = (
+    f"{USE_THE_CLUSTER}; if it deploys no agent, add `!PATH` to `spec.sources` in kagent-render.yaml"
+)
 _KAGENT_CHART: Final = "oci://ghcr.io/kagent-dev/kagent/helm/kagent"
 _NAMES_CHART: Final = re.compile(r"""(?i)(chart\w*\W+|://\S*/|\skagent/)kagent(?![\w/.-])""")
 

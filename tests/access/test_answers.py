@@ -5,7 +5,18 @@ import textwrap
 import pytest
 
 from tests.access.objects import ADMIN, Json, agent, manifest, uses, workload
-from tests.access.scenarios import BASE, GATEWAY, argo_application, custom, files, in_dev, ingress, pod, tools
+from tests.access.scenarios import (
+    BASE,
+    GATEWAY,
+    argo_application,
+    custom,
+    files,
+    in_dev,
+    ingress,
+    pod,
+    route,
+    tools,
+)
 from tests.access.test_views import ingress as named_ingress
 from tests.access.test_views import output
 from tests.harden.charts import chart, flux
@@ -61,6 +72,15 @@ CHECKS = {
         | attached("SecurityPolicy", {"cors": {}}, {"kind": "HTTPRoute", "name": "web"}),
         "",
     ),
+    "policy of another product": (
+        attached("SecurityPolicy", LOGIN, version="gateway.envoyproxy.io/v1alpha1")
+        | custom("Gateway", "ops/a", GATEWAY, gatewayClassName="istio"),
+        "",
+    ),
+    "login or any address": (
+        ingress(auth_url="https://sso.example", satisfy="any", whitelist_source_range="0.0.0.0/0"),
+        "",
+    ),
     "optional token": (attached("SecurityPolicy", {"jwt": {"optional": True}}), ""),
     "credential for the backend": (attached("AgentgatewayPolicy", {"backend": {"auth": {"key": "a"}}}), ""),
     "client certificates": (
@@ -107,8 +127,13 @@ def test_entrances_that_are_cut_off_are_counted(repo: Repository) -> None:
     "url", ["kagent-controller.kagent:8083/api/a2a/ops/medic/", "medic.ops:8080", "kagent-controller.kagent"]
 )
 def test_bot_is_an_entrance(repo: Repository, url: str) -> None:
-    repo.write(BASE | files(bot=workload("chat/relay", image="example.com/relay", args=[f"http://{url}"])[1]))
-    assert "Deployment relay" in output(repo, "show")
+    repo.write(
+        BASE
+        | files(bot=workload("chat/relay", image="example.com/relay", args=[f"http://{url}"]))
+        | route("chat/relay")
+    )
+    ways = [entrance["way"] for entrance in repo.run("show").json["installations"][0]["entrances"]]
+    assert [way.endswith("Deployment relay") for way in ways] == [True, True]
 
 
 def test_agent_without_a_deployer_is_apart(repo: Repository) -> None:
