@@ -67,9 +67,8 @@ upstream-crds: ## Download the upstream CRDs that the integration tests compare 
 docs: .venv/.ready ## Build the documentation into build/site; fails on broken links
 	NO_MKDOCS_2_WARNING=1 $(if $(REPOSITORY_URL),REPOSITORY_URL=$(REPOSITORY_URL)) $(BIN)/mkdocs build --strict
 
-generate: .venv/.ready ## Regenerate the CLI and risk references, and the README's pictures
+generate: .venv/.ready ## Regenerate the CLI references and the README's pictures
 	$(BIN)/python -m scripts.cli_reference
-	$(BIN)/python -m scripts.risk_reference
 	$(BIN)/python -m scripts.screenshot
 
 golden: .venv/.ready ## Record the expected output of the golden repositories

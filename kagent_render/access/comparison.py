@@ -13,7 +13,7 @@ from kagent_render.access.evaluation import Access
 from kagent_render.access.findings import Finding, Gain, group_by_cause, write_finding
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
-from kagent_render.access.rules import RULES
+from kagent_render.access.rules.table import RULES
 from kagent_render.manifests.objects import walk_fields
 
 _Grants = dict[Profile, dict[str, list[Grant]]]
@@ -58,7 +58,7 @@ def compare_access(base: Sequence[Access], head: Sequence[Access]) -> Comparison
                 for grant in grants[rule]:
                     baseline = own if grant.is_per_agent else shared
                     if remainder := baseline.subtract(grant):
-                        gains.append(Gain(profile, remainder, baseline.list_lost_guards(grant)))
+                        gains.append(Gain(profile, remainder, baseline.list_lost_restrictions(grant)))
                     elif rule == "credential" and held and profile.document and own.subtract(grant):
                         comparison.reused.append(grant)
             if not gains:

@@ -1,6 +1,6 @@
 """Read kagent's installation, and the ways in to a Service from outside the cluster.
 
-We do not evaluate policies. A guard is any setting that may keep callers out, and `grants.py` compares it.
+A restriction is any setting that may keep callers out, and `grants.py` compares it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from kagent_render.access.checks import ADDRESS_ANNOTATION, Request, is_dry_run, list_checks
 from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
-from kagent_render.access.steps import Guard, Step, freeze, step_at
+from kagent_render.access.steps import Restriction, Step, freeze, step_at
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
@@ -23,7 +23,7 @@ from kagent_render.sources.parsing import parse_values
 from kagent_render.sources.references import is_agent, is_installation
 from kagent_render.sources.routes import LOGIN_PROXY, MESH_ROOT, describe_pods, list_programs, pod_template
 
-_GUARD_NAME: Final = re.compile(
+_RESTRICTION_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
     r"|snippet|internal|scheme|github.(org|team|user)|gatewayClass"
     r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
@@ -99,7 +99,7 @@ def read_installation(environment: Environment) -> Installation:
         pod = read_pod(controller, controller.ref.namespace or "", environment)
         for container in pod.containers:
             settings += pod.list_settings(container)
-        for part in environment.graph.routes.list_configuration(controller):
+        for part in environment.graph.list_configuration(controller):
             if part not in environment.assumed or controller in environment.assumed:
                 config_maps.append(part)
     for config_map in config_maps:
@@ -132,7 +132,7 @@ class Entrance(NamedTuple):
 
     way: str
     paths: frozenset[str]
-    restrictions: frozenset[Guard]
+    restrictions: frozenset[Restriction]
     steps: tuple[Step, ...]
     guards: tuple[str, ...] = ()
 
@@ -161,18 +161,13 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
         ways = list(_list_ways(chain[-1], backend, environment))
         if not ways:
             continue
-        route = graph.routes.trace(f"{name}.{namespace}.svc", namespace)
+        route = graph.trace(f"{name}.{namespace}.svc", namespace)
         inside = route.objects
-        hops = [*chain, *inside, *graph.routes.list_gateways(chain[-1])]
+        hops = [*chain, *inside, *graph.list_gateways(chain[-1])]
         # A second Service for the same Pods bypasses the first one, and so its list of addresses.
         if chain[0].ref.kind == "Service" and get_field(chain[0].value, "spec", "selector"):
             hops = [hop for hop in hops if hop in chain or hop.ref.kind != "Service"]
-        # If the Service's Pods are not in Git, any of the mesh policies in its namespace may select them.
-        guesses = graph.routes.find(namespace, "mesh policy")
-        for policy in graph.routes.find(MESH_ROOT, "mesh policy"):
-            if policy not in guesses and not get_field(policy.value, "spec", "selector"):
-                guesses.append(policy)
-        guards = read_guards(environment, hops, [] if any(map(describe_pods, inside)) else guesses)
+        restrictions = read_restrictions(environment, hops, graph.list_possible_policies(namespace, name))
         steps = tuple(step_at(document, "spec") for document in reversed(chain))
         # Requests end at the Service's own Pods, whatever those go on to call.
         passed = [*reversed(chain), *(route.unproxied or route).objects]
@@ -187,12 +182,12 @@ def list_entrances(environment: Environment, namespace: str, name: str) -> Itera
                     ]
                     checks = list_checks(environment, rest, request)
                     yield Entrance(
-                        f"{way} by {setting.name}", frozenset([setting.value]), guards, steps, checks
+                        f"{way} by {setting.name}", frozenset([setting.value]), restrictions, steps, checks
                     )
         for rule, paths, filters in _list_rules(chain[-1], backend):
             for way, request in ways:
                 checks = list_checks(environment, passed, request._replace(rule=as_mapping(rule)))
-                yield Entrance(way, paths, guards | filters, steps, checks)
+                yield Entrance(way, paths, restrictions | filters, steps, checks)
 
 
 def _list_ways(document: Document, backend: str, environment: Environment) -> Iterator[tuple[str, Request]]:
@@ -219,7 +214,7 @@ def _list_ways(document: Document, backend: str, environment: Environment) -> It
             parents.append(
                 (f"{home}/{get_field(parent, 'name')}", str(get_field(parent, "sectionName") or ""))
             )
-        gateways = list(environment.graph.routes.list_gateways(document))
+        gateways = list(environment.graph.list_gateways(document))
         hosts = _list_hosts(document, backend)
         for gateway in () if hosts else gateways:
             hosts += _list_hosts(gateway, backend)
@@ -243,8 +238,10 @@ def _list_hosts(document: Document, backend: str) -> list[str]:
     return hosts or certified
 
 
-def _list_rules(route: Document, backend: str) -> Iterator[tuple[object, frozenset[str], frozenset[Guard]]]:
-    """Yield each rule of a route that leads to a backend, with its paths and its guards."""
+def _list_rules(
+    route: Document, backend: str
+) -> Iterator[tuple[object, frozenset[str], frozenset[Restriction]]]:
+    """Yield each rule of a route that leads to a backend, with its paths and its restrictions."""
     rules = []
     for key in ("rules", "routes", "http"):
         for rule in get_list(route.value, "spec", key):
@@ -265,15 +262,15 @@ def _list_rules(route: Document, backend: str) -> Iterator[tuple[object, frozens
             get_field(parent, "sectionName") for parent in get_list(route.value, "spec", "parentRefs")
         ]
         step = step_at(route, "spec")
-        guards = set()
+        restrictions = set()
         for entry in filters:
             name = str(get_field(entry, "name") or "externalAuth")
             shown = step._replace(text=f"the filter {name}")
-            guards.add(Guard(freeze(entry), shown))
+            restrictions.add(Restriction(freeze(entry), shown))
         if listeners and all(listeners):
             shown = step._replace(text=f"the listener of {step.text}")
-            guards.add(Guard(frozenset(map(str, listeners)), shown))
-        yield rule, frozenset(paths), frozenset(guards)
+            restrictions.add(Restriction(frozenset(map(str, listeners)), shown))
+        yield rule, frozenset(paths), frozenset(restrictions)
 
 
 def _list_settings(document: Document, environment: Environment) -> Iterator[Setting]:
@@ -299,11 +296,11 @@ def _list_settings(document: Document, environment: Environment) -> Iterator[Set
             yield from [Setting(name, value, setting.step) for name, value in options] or [setting]
 
 
-def read_guards(
+def read_restrictions(
     environment: Environment, hops: Sequence[Document], guesses: Sequence[Document] = ()
-) -> frozenset[Guard]:
+) -> frozenset[Restriction]:
     """Return what restricts the requests that pass through some objects, and the policies that may."""
-    guards = set()
+    restrictions = set()
     for hop in dict.fromkeys(hops):
         for name, value, step in _list_settings(hop, environment):
             shown = step._replace(text=f"{re.sub(r'[^ ]*/', '', name)} of {step.text}")
@@ -311,17 +308,17 @@ def read_guards(
                 # A route can have two Gateways, and the short list of one does not guard the other.
                 gateway = hop.ref.name if hop.ref.kind == "Gateway" else ""
                 if addresses := re.findall(r'[^\s,"\[\]]+', value):
-                    guards.add(Guard((name, gateway), shown, freeze(addresses)))
-            elif _GUARD_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
-                # Each of a list of middlewares is a guard.
+                    restrictions.add(Restriction((name, gateway), shown, freeze(addresses)))
+            elif _RESTRICTION_NAME.search(name) and not _BYPASS.fullmatch(f"{name}={value}"):
+                # Each of a list of middlewares is a restriction.
                 for part in value.split(",") if name.endswith(("middlewares", "plugins")) else [value]:
-                    guards.add(Guard((name, part.strip()), shown))
-        guards.update(_list_features(hop, ("spec", "policies")))
+                    restrictions.add(Restriction((name, part.strip()), shown))
+        restrictions.update(_list_features(hop, ("spec", "policies")))
     for group, policies in _group_policies(environment, hops, guesses):
-        for guard in _read_policies([policy for policy in policies if not is_dry_run(policy)]):
+        for restriction in _read_policies([policy for policy in policies if not is_dry_run(policy)]):
             # An equal policy on another Gateway, or for other Pods, does not replace this one.
-            guards.add(replace(guard, value=(group, guard.value)))
-    return frozenset(_merge_allow_lists(guards))
+            restrictions.add(replace(restriction, value=(group, restriction.value)))
+    return frozenset(_merge_allow_lists(restrictions))
 
 
 def _group_policies(
@@ -335,7 +332,7 @@ def _group_policies(
     for policy in guesses:
         yield freeze(get_field(policy.value, "spec", "selector")), [policy]
     for hop in dict.fromkeys(hops):
-        policies = [policy for policy in environment.graph.list_guards(hop) if policy not in ignored]
+        policies = [policy for policy in environment.graph.list_restrictions(hop) if policy not in ignored]
         name = f"Gateway {hop.ref.name}" if hop.ref.kind == "Gateway" else hop.ref.kind
         name = "Pods" if describe_pods(hop) else name
         yield name, policies
@@ -348,8 +345,8 @@ def _group_policies(
         yield f"{name} for certain", certain
 
 
-def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
-    """Yield the guards of one group. Some of Istio's policies only have a meaning together.
+def _read_policies(policies: Sequence[Document]) -> Iterator[Restriction]:
+    """Yield the restrictions of one group. Some of Istio's policies only have a meaning together.
 
     See https://istio.io/latest/docs/concepts/security/.
     """
@@ -368,11 +365,11 @@ def _read_policies(policies: Sequence[Document]) -> Iterator[Guard]:
         names = ", ".join(sorted({str(policy.ref.name) for policy in allowing}))
         step = Step(f"rules of AuthorizationPolicy {names}", allowing[-1], ("spec", "rules"))
         sections = frozenset(name for policy in allowing for name in _list_sections(policy))
-        yield Guard(("rules", sections), step, freeze([_NOBODY, *sorted(rules, key=freeze)]))
+        yield Restriction(("rules", sections), step, freeze([_NOBODY, *sorted(rules, key=freeze)]))
     yield from _read_mutual_tls(sorted(peers, key=_rank_scope))
 
 
-def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
+def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Restriction]:
     """Yield where callers need a certificate. The last policy that sets a mode decides."""
     modes: dict[str, object] = {}
     for policy in policies:
@@ -383,7 +380,7 @@ def _read_mutual_tls(policies: Sequence[Document]) -> Iterator[Guard]:
     open_ports = [port for port, mode in modes.items() if mode != "STRICT"]
     exceptions = freeze([_NOBODY, *open_ports])
     for port in modes.keys() - open_ports:
-        yield Guard(("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions)
+        yield Restriction(("mtls", port), Step("mutual TLS", policies[-1], ("spec",)), exceptions)
 
 
 def _rank_scope(policy: Document) -> tuple[bool, bool]:
@@ -396,8 +393,8 @@ def _list_sections(policy: Document) -> list[str]:
     return sorted(text for at, text in walk_fields(policy.value) if at[-1] == "sectionName")
 
 
-def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
-    """Yield a guard for each feature of a policy, so that adding a feature changes none of the others."""
+def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Restriction]:
+    """Yield a restriction for each feature of a policy, so that adding a feature changes no other."""
     sections = _list_sections(policy)
     for key, value in as_mapping(get_field(policy.value, *at)).items():
         if key in _FEATURE_GROUPS:
@@ -406,26 +403,26 @@ def _list_features(policy: Document, at: tuple[str, ...]) -> Iterator[Guard]:
             step = Step(f"{key} of {policy.ref.kind} {policy.ref.name}", policy, (*at, key))
             if key in ("ipAllowList", "ipWhiteList"):  # Traefik's
                 options = {**as_mapping(value), "sourceRange": None}
-                yield Guard((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))
+                yield Restriction((key, freeze(options)), step, freeze(get_field(value, "sourceRange")))
             else:
-                yield Guard((key, freeze([value, sections])), step)
+                yield Restriction((key, freeze([value, sections])), step)
 
 
-def _merge_allow_lists(guards: Iterable[Guard]) -> Iterator[Guard]:
-    """Turn all lists of what is allowed into one guard. A second list lets more through than one did."""
+def _merge_allow_lists(restrictions: Iterable[Restriction]) -> Iterator[Restriction]:
+    """Turn all lists of what is allowed into one restriction. A second list lets more through."""
     allow_lists = []
-    for guard in guards:
-        policy, at = guard.step.document, guard.step.field
+    for restriction in restrictions:
+        policy, at = restriction.step.document, restriction.step.field
         assert policy is not None
         action = get_field(policy.value, *at, "action") or get_field(policy.value, "spec", "action")
         is_list = at[-1] in ("authorization", "rules", "rbac") and str(action or "allow").lower() == "allow"
         if is_list and policy.ref.group != _ISTIO:  # `_read_policies` has combined Istio's.
-            allow_lists.append(guard)
+            allow_lists.append(restriction)
         else:
-            yield guard
+            yield restriction
     # Several lists may be at different hops, so only a single one can be shown to be shorter.
     if len(allow_lists) == 1:
         yield from allow_lists
     elif allow_lists:
-        shown = min(allow_lists, key=lambda guard: str(guard.step))
-        yield Guard(frozenset(allow_lists), shown.step)
+        shown = min(allow_lists, key=lambda restriction: str(restriction.step))
+        yield Restriction(frozenset(allow_lists), shown.step)

@@ -11,7 +11,7 @@ from kagent_render.access.environments import Environment, find_environments
 from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
 from kagent_render.access.profiles import HarnessRuntime, Profile, Profiler, ProjectSettings
-from kagent_render.access.rules import list_grants
+from kagent_render.access.rules.table import list_grants
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.settings import effective_image

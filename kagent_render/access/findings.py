@@ -10,15 +10,15 @@ from typing import NamedTuple
 from kagent_render.access.grants import Grant, digest
 from kagent_render.access.profiles import Profile
 from kagent_render.access.report import format_abilities, format_names, format_path, group_by_path
-from kagent_render.access.rules import CONVERSATIONS
-from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Guard, Step
+from kagent_render.access.rules.credential import CONVERSATIONS
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Restriction, Step
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.toolpins import Ability
 
 _Predicate = tuple[str, str]
-"""See `Grant.predicate`."""
+"""See `Wording.predicate`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,11 +57,11 @@ class Finding:
 
 
 class Gain(NamedTuple):
-    """An uncovered grant of one profile. If it was allowed before, it has lost some guards."""
+    """An uncovered grant of one profile. If it was allowed before, it has lost some restrictions."""
 
     profile: Profile
     grant: Grant
-    lost: frozenset[Guard]
+    lost: frozenset[Restriction]
 
 
 def group_by_cause(
@@ -69,38 +69,45 @@ def group_by_cause(
 ) -> Iterator[tuple[Step, list[Gain]]]:
     """Group gains by the object whose edit causes them, so that ten agents of one role make one finding."""
     groups: dict[object, tuple[Step, list[Gain]]] = {}
-    for gain in sorted(gains, key=lambda gain: gain.grant.is_detail):
+    for gain in sorted(gains, key=lambda gain: gain.grant.wording.is_detail):
         # The address and route of a new server belong to the finding about its Pod.
-        if gain.grant.is_detail and (group := _find_group(groups.values(), gain)):
+        if gain.grant.wording.is_detail and (group := _find_group(groups.values(), gain)):
             group.append(gain)
             continue
         steps = [step for step in gain.grant.path if step.document or step.place]
-        steps += sorted((guard.step for guard in gain.grant.guards if guard.step.document), key=str)
+        steps += sorted(
+            (restriction.step for restriction in gain.grant.restrictions if restriction.step.document),
+            key=str,
+        )
         edited = [step for step in steps if _is_edited(step, base)]
         cause = (edited or steps or [Step("", gain.profile.document, ("spec",))])[0]
         # All objects of a downloaded chart start at its release. If nothing on the path was edited, the cause
         # is shared, as a flag of the server is.
-        shared = rule if rule == "credential" else gain.grant.subject
+        shared = rule if rule == "credential" else gain.grant.wording.subject
         key = cause._replace(field=()).position if edited else shared
         # It takes several objects to define a server.
-        groups.setdefault((rule == "workload" and gain.grant.subject) or key, (cause, []))[1].append(gain)
+        groups.setdefault((rule == "workload" and gain.grant.wording.subject) or key, (cause, []))[1].append(
+            gain
+        )
     return iter(sorted(groups.values(), key=lambda group: _rank_gains(group[1])))
 
 
 def _rank_gains(gains: Sequence[Gain]) -> tuple[bool, int]:
     """Sort first the findings that let an agent change the cluster or run code, then the widest ones."""
-    abilities = {gain.grant.tool_power.power.ability for gain in gains if gain.grant.tool_power}
+    abilities = {
+        gain.grant.wording.tool_power.power.ability for gain in gains if gain.grant.wording.tool_power
+    }
     agents = {gain.profile for gain in gains if gain.profile.document}
     return abilities.isdisjoint((Ability.CHANGE_CLUSTER, Ability.RUN_CODE)), -len(agents)
 
 
 def _find_group(groups: Iterable[tuple[Step, list[Gain]]], detail: Gain) -> list[Gain]:
     """Return the gains of the server that a detail is about, if there are any."""
-    names = {detail.grant.subject}
+    names = {detail.grant.wording.subject}
     for server in detail.profile.servers:
-        if detail.grant.subject == f"server {server.namespace}/{server.name}":
+        if detail.grant.wording.subject == f"server {server.namespace}/{server.name}":
             names.update(pod.name for pod in server.pods)
-    return next((group for _, group in groups if group[0].grant.subject in names), [])
+    return next((group for _, group in groups if group[0].grant.wording.subject in names), [])
 
 
 def _is_edited(step: Step, base: Sequence[Profile]) -> bool:
@@ -128,9 +135,9 @@ def write_finding(rule: str, cause: Step, gains: Sequence[Gain], dropped: Sequen
         for gap in profile.gaps:
             if gap.agent and grant.value in gap.grants:
                 agents.add(gap.agent)
-        if grant.tool_power:
-            tool_powers.append(grant.tool_power)
-            abilities[profile].add(grant.tool_power.power.ability)
+        if grant.wording.tool_power:
+            tool_powers.append(grant.wording.tool_power)
+            abilities[profile].add(grant.wording.tool_power.power.ability)
     if tool_powers:
         message = f"can now {format_abilities(tool_powers)}"
         detail = format_path(group_by_path(tool_powers)[0])
@@ -162,7 +169,7 @@ def write_finding(rule: str, cause: Step, gains: Sequence[Gain], dropped: Sequen
 def _list_granted(gains: Iterable[Gain]) -> Iterator[Hashable]:
     for profile, grant, _ in gains:
         # A reviewer who accepted one tool has not seen a second one with the same ability.
-        tool = grant.tool_power.tool.name if grant.tool_power else ""
+        tool = grant.wording.tool_power.tool.name if grant.wording.tool_power else ""
         holder = profile.environment.name, profile.namespace, profile.name, tool
         key = digest((holder, replace(grant, extent=frozenset())))
         for permission in grant.extent:
@@ -173,10 +180,10 @@ def _write_sentences(cause: Step, gains: Sequence[Gain], dropped: Sequence[Grant
     """Write a sentence for each subject."""
     texts: defaultdict[str, dict[_Predicate, None]] = defaultdict(dict)
     has_agents = any(gain.profile.document for gain in gains)
-    shown = [gain for gain in gains if not gain.grant.is_detail] or gains
-    for gain in sorted(shown, key=lambda gain: gain.grant.subject != CONVERSATIONS):
+    shown = [gain for gain in gains if not gain.grant.wording.is_detail] or gains
+    for gain in sorted(shown, key=lambda gain: gain.grant.wording.subject != CONVERSATIONS):
         # Without a subject, a sentence is about the agent, if there is one.
-        subject = gain.grant.subject or ("" if has_agents else cause.text)
+        subject = gain.grant.wording.subject or ("" if has_agents else cause.text)
         texts[subject][_write_predicate(gain, cause, dropped)] = None
     subjects: defaultdict[str, list[str]] = defaultdict(list)
     for subject, parts in texts.items():
@@ -189,23 +196,29 @@ def _write_sentences(cause: Step, gains: Sequence[Gain], dropped: Sequence[Grant
         sentences.append(NOT_IN_USE)
     elif all(gain.grant.assumptions for gain in gains):
         sentences[-1] += " (assumed)"
-    sentences += dict.fromkeys(gain.grant.note for gain in gains if gain.grant.note and not gain.lost)
+    sentences += dict.fromkeys(
+        gain.grant.wording.note for gain in gains if gain.grant.wording.note and not gain.lost
+    )
     return "; ".join(sentences).replace("...}", "}")  # Show an unresolved `${NAME...}` as it is written.
 
 
 def _write_predicate(gain: Gain, cause: Step, dropped: Sequence[Grant]) -> _Predicate:
-    """Say what a grant allows, and which guards it lost."""
+    """Say what a grant allows, and which restrictions it lost."""
     _, grant, lost = gain
     if not lost:
-        return grant.predicate
-    names = format_names(sorted({guard.step.text for guard in lost}))
-    if not grant.text:
+        return grant.wording.predicate
+    names = format_names(sorted({restriction.step.text for restriction in lost}))
+    if not grant.wording.text:
         return f"changed or lost {names}", ""
-    if grant.is_per_agent or any(lost & old.guards for old in dropped):
+    if grant.is_per_agent or any(lost & old.restrictions for old in dropped):
         remark = f", but {names} changed or was removed"
     else:  # The guarded way is still there, so this is a second one.
         remark = f", now also by way of {cause.text}, without {names}"
-    return (grant.text, grant.target + remark) if grant.target else (grant.text + remark, "")
+    return (
+        (grant.wording.text, grant.wording.target + remark)
+        if grant.wording.target
+        else (grant.wording.text + remark, "")
+    )
 
 
 def _describe_history(
@@ -214,15 +227,15 @@ def _describe_history(
     """Say what some gains of a subject replace. A reviewer judges a new host differently if another goes."""
     earlier, others = [], set()
     for old in dropped:
-        if subject and old.subject == subject and old.text:
+        if subject and old.wording.subject == subject and old.wording.text:
             earlier.append(old)
-        elif old.subject and old.predicate in predicates:
-            others.add(old.subject)
+        elif old.wording.subject and old.wording.predicate in predicates:
+            others.add(old.wording.subject)
     if not earlier:
-        others -= {gain.grant.subject for gain in gains}
+        others -= {gain.grant.wording.subject for gain in gains}
         return f"in place of {format_names(sorted(others))}" if others else ""
-    before = {old.predicate for old in earlier}
-    if gone := before - {gain.grant.predicate for gain in gains}:
+    before = {old.wording.predicate for old in earlier}
+    if gone := before - {gain.grant.wording.predicate for gain in gains}:
         # Two long lists side by side are harder to read than the diff.
         return f"before: {_join_predicates(sorted(gone))}" if len(predicates) <= 2 else ""
     if any(gain.profile.document for gain in gains) and all(NOT_IN_USE in old.assumptions for old in earlier):

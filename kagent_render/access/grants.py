@@ -12,10 +12,36 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from ipaddress import ip_network
 from itertools import product
+from typing import NamedTuple
 
 from kagent_render.access.profiles import ToolPower
 from kagent_render.access.rbac import EVERYTHING, Permissions
-from kagent_render.access.steps import Guard, Step
+from kagent_render.access.steps import Restriction, Step
+
+
+class Wording(NamedTuple):
+    """The sentence of a finding about one grant. It is never compared.
+
+    Attributes:
+        subject: What the grant is about, such as `server shop/tools`. It starts the sentence.
+        text: The rest of the sentence, up to `target`.
+        target: Its end, such as a host. Grants with one `text` share a list of targets.
+        note: A remark for the end of the finding.
+        is_detail: Whether a finding may leave out `text` if it has more to say.
+        tool_power: For an ability, the tool that gives it.
+    """
+
+    subject: str = ""
+    text: str = ""
+    target: str = ""
+    note: str = ""
+    is_detail: bool = False
+    tool_power: ToolPower | None = None
+
+    @property
+    def predicate(self) -> tuple[str, str]:
+        """What the sentence says about `subject`."""
+        return self.text, self.target
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,42 +50,27 @@ class Grant:
 
     Attributes:
         value: What is allowed, as raw data. It may hold a credential, so it is never shown.
-        subject: What the grant is about, such as `server shop/tools`. It starts the sentence of a finding.
-        text: The rest of that sentence, up to `target`. None of the three decides anything.
+        wording: How a finding describes it.
         path: The manifests that lead to the grant.
         scope: Where it applies: a namespace, a host or a URL path, in which `*` matches any text.
         extent: How far it goes there, such as which objects can be deleted.
-        guards: What restricts it.
+        restrictions: What restricts it.
         assumptions: What had to be assumed, because the repository does not say.
         is_indirect: Whether it takes an escalation, or a shell that bypasses a tool list.
         is_per_agent: Whether it belongs to one agent. Otherwise all agents of the environment share it.
-        is_only_guards: Whether having it is no gain, so that only the loss of a guard is.
-        target: The end of the sentence, such as a host. Grants with one `text` share a list of targets.
-        note: A remark for the end of the finding.
-        is_detail: Whether a finding may leave out `text` if it has more to say.
-        tool_power: For an ability, the tool that gives it.
+        is_only_restrictions: Whether having it is no gain, so that only the loss of a restriction is.
     """
 
     value: Hashable
-    subject: str = field(compare=False)
-    text: str = field(compare=False)
+    wording: Wording = field(compare=False)
     path: tuple[Step, ...] = field(compare=False)
     scope: str = ""
     extent: Permissions = EVERYTHING
-    guards: frozenset[Guard] = frozenset()
+    restrictions: frozenset[Restriction] = frozenset()
     assumptions: frozenset[Hashable] = frozenset()
     is_indirect: bool = False
     is_per_agent: bool = False
-    is_only_guards: bool = False
-    target: str = field(default="", compare=False)
-    note: str = field(default="", compare=False)
-    is_detail: bool = field(default=False, compare=False)
-    tool_power: ToolPower | None = field(default=None, compare=False)
-
-    @property
-    def predicate(self) -> tuple[str, str]:
-        """What the sentence of a finding says about `subject`."""
-        return self.text, self.target
+    is_only_restrictions: bool = False
 
 
 def digest(value: object) -> str:
@@ -88,15 +99,17 @@ class Baseline:
     def subtract(self, grant: Grant) -> Grant | None:
         """Return the part of a grant that goes beyond the baseline, or None if all of it is covered."""
         held = self._by_value[grant.value]
-        if grant in held or (grant.is_only_guards and not self._list_comparable(grant)):
+        if grant in held or (grant.is_only_restrictions and not self._list_comparable(grant)):
             return None
-        extents = [old.extent for old in self._list_comparable(grant) if not _subtract_guards(old, grant)]
+        extents = [
+            old.extent for old in self._list_comparable(grant) if not _subtract_restrictions(old, grant)
+        ]
         remainder = _subtract_extents(grant.extent, frozenset(extents))
         return replace(grant, extent=remainder) if remainder else None
 
-    def list_lost_guards(self, grant: Grant) -> frozenset[Guard]:
-        """Return the guards that an uncovered grant used to have. There are none if the grant is new."""
-        lost = [_subtract_guards(old, grant) for old in self._list_comparable(grant)]
+    def list_lost_restrictions(self, grant: Grant) -> frozenset[Restriction]:
+        """Return the restrictions that an uncovered grant used to have. A new grant has none."""
+        lost = [_subtract_restrictions(old, grant) for old in self._list_comparable(grant)]
         return min(lost, key=len, default=frozenset())
 
     def _list_comparable(self, grant: Grant) -> list[Grant]:
@@ -114,10 +127,10 @@ class Baseline:
         return comparable
 
 
-def _subtract_guards(old: Grant, new: Grant) -> frozenset[Guard]:
-    """Return the guards that were lost. We do not evaluate one, so any edit but a narrower list loses it."""
-    lost = set(old.guards - new.guards)
-    for before, after in product(tuple(lost), new.guards):
+def _subtract_restrictions(old: Grant, new: Grant) -> frozenset[Restriction]:
+    """Return the restrictions that were lost. Any edit but a narrower list loses one."""
+    lost = set(old.restrictions - new.restrictions)
+    for before, after in product(tuple(lost), new.restrictions):
         if before.value == after.value and _admits_no_more(
             json.loads(before.admits), json.loads(after.admits)
         ):

@@ -78,11 +78,11 @@ class Server:
         self._environment, self._accounts = environment, accounts
         self._apply = cache(self._list_powers_of_effect)
         self.list_powers: Callable[[str], Sequence[Power]] = cache(self._list_powers)  # Agents share servers.
-        routes = environment.graph.routes
+        graph = environment.graph
         if origin.document:
-            self.route = routes.trace_server(with_default_namespace(origin.document, namespace))
+            self.route = graph.trace_server(with_default_namespace(origin.document, namespace))
         else:
-            self.route = routes.trace(url, namespace)
+            self.route = graph.trace(url, namespace)
         # A program in the catalog is no proxy, whatever addresses it is given.
         if (direct := self.route.unproxied) and all(
             read_pod(workload, account[0], environment).programs
@@ -131,7 +131,7 @@ class Server:
 
     def _may_be_unknown(self, host: str, namespace: str) -> bool:
         """Return whether requests to a host may reach a program that the catalog does not know."""
-        route = self._environment.graph.routes.trace(host, namespace)
+        route = self._environment.graph.trace(host, namespace)
         if any(pod.document in route.objects and not pod.programs for pod in self.pods):
             return True
         programs = [recognize_host(external, {}) for external in route.external_hosts]

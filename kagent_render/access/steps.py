@@ -41,7 +41,7 @@ def _locate(document: Document, at: FieldPath) -> SourcePosition:
 
 
 @dataclass(frozen=True, slots=True)
-class Guard:
+class Restriction:
     """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
 
     If it is a list of allowed addresses or callers, `admits` has that list as JSON.

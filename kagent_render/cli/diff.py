@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from kagent_render.access.rules import RULES
+from kagent_render.access.rules.table import RULES
 from kagent_render.cli.hook import diff_staged
 from kagent_render.cli.options import (
     CliOptions,

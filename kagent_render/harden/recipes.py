@@ -200,7 +200,7 @@ def _edit_controllers(access: Access) -> Iterator[Edit]:
         if values := find_values(environment.sources[controller], "kagent"):
             yield values.edit(("config", *_DISABLE_BASH), value=True)
             continue
-        for config_map in environment.graph.routes.list_configuration(controller):
+        for config_map in environment.graph.list_configuration(controller):
             if get_field(config_map.value, "data", "controller.yaml"):
                 field = ("data", "controller.yaml", *_DISABLE_BASH)
                 yield edit_written(config_map, environment.sources[config_map], field, value=True)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from kagent_render.access.comparison import Comparison
-from kagent_render.access.grants import Baseline, Grant
+from kagent_render.access.grants import Baseline, Grant, Wording
 from kagent_render.access.powers import Account, Accounts, describe_role
 from kagent_render.access.profiles import Profile, ToolPower
 from kagent_render.access.report import (
@@ -22,7 +22,7 @@ from kagent_render.access.report import (
     group_by_path,
     summarize_ability,
 )
-from kagent_render.access.rules import grant_ability
+from kagent_render.access.rules.ability import grant_ability
 from kagent_render.access.steps import Step
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
@@ -109,7 +109,7 @@ def _compare_tools(old: Sequence[Profile], new: Profile, *, has_finding: bool) -
 
 
 def _list_ways(grants: Iterable[Grant]) -> list[ToolPower]:
-    return [grant.tool_power for grant in grants if grant.tool_power]
+    return [grant.wording.tool_power for grant in grants if grant.wording.tool_power]
 
 
 def _has_part(grants: Iterable[Grant], ways: Iterable[ToolPower]) -> bool:
@@ -152,8 +152,7 @@ def _list_roles(accounts: Iterable[Account]) -> Iterator[Grant]:
             assumptions = frozenset(filter(None, [bound.assumption]))
             yield Grant(
                 "role",
-                "",
-                "",
+                Wording(),
                 describe_role(bound),
                 bound.namespace,
                 bound.permissions,

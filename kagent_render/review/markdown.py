@@ -12,6 +12,7 @@ import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
+from kagent_render.access.rules.table import DOCUMENTATION
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.review.layout import Block, build_blocks, format_footer, split_words
 from kagent_render.review.model import Review, format_verdict
@@ -80,7 +81,11 @@ def _format_item(block: Block, line: Line, *, with_patches: bool) -> str:
     )
     is_collapsed = bool(diff) and not is_short(line)
     code = html_code if is_collapsed else code_span  # Markdown does not work inside a summary.
-    text = f"{_MARKS.get(line.mark) or code(line.mark)} {_inline(line.text, code)}"
+    words = line.text.replace(f" [{line.rule}]", "")
+    text = f"{_MARKS.get(line.mark) or code(line.mark)} {_inline(words, code)}"
+    if line.rule:
+        url = f"{DOCUMENTATION}#{line.rule}"
+        text += f' · <a href="{url}">{line.rule}</a>' if is_collapsed else f" · [{line.rule}]({url})"
     text += f"<br>{_inline(line.detail, code)}" if line.detail else ""
     if is_collapsed:
         return f"{title}- <details><summary>{text}</summary>\n\n{_indent(diff)}\n  </details>\n"

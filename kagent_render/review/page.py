@@ -7,6 +7,7 @@ from typing import Final
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
+from kagent_render.access.rules.table import DOCUMENTATION
 from kagent_render.review.layout import build_blocks, format_footer, split_words
 from kagent_render.review.markdown import is_short
 from kagent_render.review.model import Review, format_verdict
@@ -32,6 +33,7 @@ def format_html(review: Review) -> str:
     )
     return environment.get_template("review.html.j2").render(
         review=review,
+        documentation=DOCUMENTATION,
         verdict=format_verdict(review),
         blocks=build_blocks(review),
         footer=format_footer(review),

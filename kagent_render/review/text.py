@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 from unicodedata import bidirectional
 
+from kagent_render.access.rules.table import DOCUMENTATION
 from kagent_render.common.diagnostics.text import Style, escape_log_commands, printable
 from kagent_render.review.changes import ChangeKind, Effect, Patch
 from kagent_render.review.layout import build_blocks, format_footer
@@ -84,6 +85,8 @@ def format_text(review: Review, style: Style, *, verbose: bool = False) -> Itera
         yield from _format_patches(line, style, verbose)
     yield ""
     yield from map(style.dim, _wrap(format_footer(review), "", "", width))
+    if review.findings:
+        yield style.dim(f"{DOCUMENTATION}#{review.findings[0].rule}")
 
 
 def _format_line(line: Line, style: Style, width: int) -> Iterator[str]:

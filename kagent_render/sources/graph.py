@@ -1,14 +1,15 @@
 """The graph of what agents depend on. It decides what is built, and what the review and `show` look at.
 
 A node is a Kubernetes object. An edge says that its target can change what its source does or who reaches it.
-`_EDGE_FINDERS` lists the kinds of edge. Edges are found on demand, because agents reach few of the objects.
+Edges are found on demand, because agents reach few of the objects. The risk rules look objects up only here,
+and `follow` must reach all that they find, so that the inventory builds it or records a gap.
 """
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -26,6 +27,7 @@ from kagent_render.sources.references import (
     read_service_url,
 )
 from kagent_render.sources.routes import (
+    MESH_ROOT,
     NamespacedName,
     Route,
     Routes,
@@ -50,7 +52,7 @@ _Index = defaultdict[tuple[str, str], list[tuple[object, Document]]]
 """Maps a kind and a name to objects, each with the namespace in which it has that name."""
 
 
-class ObjectGraph:
+class ObjectGraph(Routes):
     """The dependencies among some objects.
 
     Attributes:
@@ -59,51 +61,62 @@ class ObjectGraph:
     """
 
     def __init__(self, objects: Iterable[Document]) -> None:
-        self.objects = list(objects)
+        super().__init__(objects)
         self.missing: set[Reference] = set()
         self.dead_ends: set[NamespacedName] = set()
         self._index: _Index = defaultdict(list)
         self._resolved: dict[Reference, list[Document]] = {}
-        self._expanded: set[Document] = set()
+        self._attached: dict[Document, list[Document]] = {}
+        self._reachable: dict[Document, list[Document]] = {}
         for document in self.objects:
             for kind, namespace, name in list_provided(document):
                 self._index[kind, str(name)].append((namespace, document))
 
     @cached_property
     def edges(self) -> nx.DiGraph:
-        """The edges that `follow` has found so far. Each has a `reason`, a key of `_EDGE_FINDERS`."""
+        """The edges that `follow` has found so far."""
         import networkx as nx  # slow to import
 
         return nx.DiGraph()
 
-    @cached_property
-    def routes(self) -> Routes:
-        """Traces requests through the objects."""
-        return Routes(self.objects)
-
     def follow(self, start: Iterable[Document]) -> list[Document]:
         """Return `start` and every object that it depends on, directly or indirectly."""
-        found = dict.fromkeys(start)
-        pending, attached = list(found), []
-        while pending:
-            document = pending.pop()
-            self._add_edges(document)
-            for target, edge in self.edges.adj[document].items():
-                # An Ingress is part of the path, but the issuer of its certificate is not.
-                if edge["reason"] == "is named by":
-                    attached.append(target)
-                elif target not in found:
-                    found[target] = None
-                    pending.append(target)
-        return list(found | dict.fromkeys(attached))
+        import networkx as nx  # slow to import
 
-    def _add_edges(self, document: Document) -> None:
-        if document not in self._expanded:
-            self._expanded.add(document)
-            self.edges.add_node(document)
-            for reason, find_targets in _EDGE_FINDERS.items():
-                for target in find_targets(self, document):
-                    self.edges.add_edge(document, target, reason=reason)
+        found = dict.fromkeys(start)
+        for document in list(found):
+            if document not in self._reachable:
+                self._expand(document)
+                self._reachable[document] = [
+                    target for _, target in nx.generic_bfs_edges(self.edges, document)
+                ]
+            found.update(dict.fromkeys(self._reachable[document]))
+        # An Ingress is part of the path, but the issuer of its certificate is not.
+        for document in list(found):
+            found.update(dict.fromkeys(self._attached[document]))
+        return list(found)
+
+    def _expand(self, start: Document) -> None:
+        pending = [start]
+        for document in pending:
+            if document not in self._attached:
+                self._attached[document] = list(self.list_attached(document))
+                targets = [*self.route(document), *self.list_referenced(document)]
+                self.edges.add_node(document)
+                self.edges.add_edges_from((document, target) for target in targets)
+                pending += targets
+
+    def list_consulted(self, reached: Iterable[Document]) -> Iterator[Document]:
+        """Yield the further objects that the rules read. They must be built, but are no dependencies."""
+        yield from self.find("FluxInstance", None, ANY)
+        for callers in self.callers.values():
+            yield from callers
+        for document in reached:
+            # An address in a Pod's settings may be an alias for an outside host.
+            for text in walk_strings([document.value.get("spec"), document.value.get("data")]):
+                for url in find_addresses(text) if "://" in text else ():
+                    hops = self.trace(url, document.ref.namespace or "").objects
+                    yield from (hop for hop in hops if not pod_template(hop))
 
     # Forwards: what an object names
 
@@ -126,7 +139,7 @@ class ObjectGraph:
                 found += self.find_mentions(reference.kind, reference.namespace, reference.name)
             elif reference.kind == "Service" and reference.is_compiled:
                 # kagent 0.x takes it as an MCP server.
-                found += self._visit(self.routes.trace(reference.name, reference.namespace or ""))
+                found += self._visit(self.trace(reference.name, reference.namespace or ""))
             elif reference.name == "kagent-tool-server" and not found:
                 # kagent's chart was not built, but Git may still grant roles to its tool server.
                 found = self.resolve(Reference("ServiceAccount", reference.namespace, "kagent-tools"))
@@ -142,18 +155,18 @@ class ObjectGraph:
         if not is_primary(document):
             return []
         if document.ref.kind in _SERVER_KINDS:
-            return self._visit(self.routes.trace_server(document))[1:]
+            return self._visit(self.trace_server(document))[1:]
         objects, namespace = list[Document](), document.ref.namespace or ""
         hosts = list(get_list(document.value, "spec", "sandbox", "network", "allowedDomains"))
         hosts += (get_field(entry, "origin") for entry in get_list(document.value, "spec", "destinations"))
         for host in hosts:
             for url in self.expand_host(str(host)):
-                route = self.routes.trace(url, namespace)
+                route = self.trace(url, namespace)
                 # `github.com` looks like a Service, and must not start a search for its chart.
                 objects += self._visit(route) if route.objects or ".svc" in url else ()
         for at, url in walk_fields(document.value) if document.ref.kind == "ModelConfig" else ():
             if at[0] == "spec" and "://" in url:
-                objects += (hop for hop in self.routes.trace(url, namespace).objects if not pod_template(hop))
+                objects += (hop for hop in self.trace(url, namespace).objects if not pod_template(hop))
         return objects
 
     def expand_host(self, pattern: str) -> list[str]:
@@ -161,11 +174,11 @@ class ObjectGraph:
         if ANY not in pattern:
             return [pattern]
         hosts, pattern = [], re.sub(r"^\w+://|:\d+$", "", pattern)
-        for service in self.routes.find("", "Service"):
+        for service in self.select("", "Service"):
             host = f"{service.ref.name}.{service.ref.namespace}"
             spellings = (host, f"{host}.svc", f"{host}.svc.cluster.local")
             if any(fnmatchcase(spelling, pattern) for spelling in spellings):
-                route = self.routes.trace_server(service)
+                route = self.trace_server(service)
                 if re.search("mcp|tools", repr([pod_template(hop) for hop in route.objects])):
                     hosts.append(f"{host}.svc")
         return hosts
@@ -189,7 +202,7 @@ class ObjectGraph:
         index: _Index = defaultdict(list)
         for document in self.objects:
             references = list(list_mentions(document))
-            for part in self.routes.list_configuration(document) if is_proxy(document) else ():
+            for part in self.list_configuration(document) if is_proxy(document) else ():
                 for url in list_addresses(part):
                     references += read_service_url(url, document.ref.namespace)
             if alias := get_field(document.value, "spec", "externalName"):
@@ -205,7 +218,7 @@ class ObjectGraph:
         selector = as_mapping(get_field(service.value, "spec", "selector"))
         labels = {key.removeprefix("app.kubernetes.io/"): value for key, value in selector.items()}
         chart = labels.get("name") or labels.get("instance") or labels.get("part-of")
-        if chart not in ("kagent", "kagent-tools") or self.routes.trace_server(service).accounts_by_workload:
+        if chart not in ("kagent", "kagent-tools") or self.trace_server(service).accounts_by_workload:
             return
         for part in ("ui", "controller") if chart == "kagent" else ("tools",):
             if labels.get("component", part) == part:
@@ -225,10 +238,10 @@ class ObjectGraph:
         Every prefix of a chain is yielded too. The Service need not be in the graph.
         """
         nearest = self.find_mentions("Service", namespace, name)
-        for service in self.routes.find(namespace, "Service", name):
+        for service in self.select(namespace, "Service", name):
             nearest.append(service)
             # A second Service can select the same Pods.
-            for workload, _ in self.routes.trace_server(service).accounts_by_workload[:1]:
+            for workload, _ in self.trace_server(service).accounts_by_workload[:1]:
                 nearest += self.list_services(workload)
         # kagent creates the Service and the Pods of an agent.
         for agent in filter(is_agent, self.find(ANY, namespace, name)):
@@ -249,7 +262,7 @@ class ObjectGraph:
         """Return the Services that select the Pods of a workload or an agent."""
         pod, services = describe_pods(workload), []
         for label in as_mapping(get_field(pod, "metadata", "labels")).items():
-            for service in self.routes.find(workload.ref.namespace or "", "selector", *label):
+            for service in self.select(workload.ref.namespace or "", "selector", *label):
                 if matches_selector({"matchLabels": service.value["spec"]["selector"]}, pod):
                     services.append(service)
         return list(dict.fromkeys(services))
@@ -266,7 +279,7 @@ class ObjectGraph:
         chart = get_field(document.value, "metadata", "labels", "app.kubernetes.io/name")
         is_own = chart == "kagent" or "kagent/ui" in programs
         if programs and not (is_own or is_installation(document) or is_proxy(document)):
-            urls += (url for part in self.routes.list_configuration(document) for url in list_addresses(part))
+            urls += (url for part in self.list_configuration(document) for url in list_addresses(part))
         callees = set()
         for url in urls:
             if match := re.search(r"/api/a2a/([\w-]+)/([\w-]+)", url):
@@ -286,22 +299,18 @@ class ObjectGraph:
                 callers.setdefault(callee, []).append(document)
         return callers
 
-    def list_policies(self, document: Document) -> list[Document]:
-        """Return the gateway and mesh policies that are attached to an object."""
-        return self.routes.list_policies(document, document.ref.namespace or "")
-
-    def list_guards(self, document: Document) -> list[Document]:
+    def list_restrictions(self, document: Document) -> list[Document]:
         """Return the policies and middleware that act on the requests that pass through an object."""
-        guards = []
-        for hop in (document, *self.routes.list_gateways(document)):
-            guards += self.list_policies(hop)
-        return guards + self.list_middleware(document)
+        restrictions = []
+        for hop in (document, *self.list_gateways(document)):
+            restrictions += self.list_policies(hop)
+        return restrictions + self.list_middleware(document)
 
     def list_middleware(self, document: Document) -> list[Document]:
         """Return the objects that a route's filters and annotations name."""
         # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
         annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
-        for middleware in self.routes.find("", "Middleware"):
+        for middleware in self.select("", "Middleware"):
             if f"{middleware.ref.namespace or ''}-{middleware.ref.name}@" in annotations:
                 users.append(middleware)
         for user in users:
@@ -310,18 +319,29 @@ class ObjectGraph:
                     reference = get_field(user.value, *at[:-1])
                     namespace = reference.get("namespace") or user.ref.namespace
                     found = self.find(str(reference.get("kind") or "Middleware"), namespace, name)
-                    users += [guard for guard in found if guard not in users]
+                    users += [restriction for restriction in found if restriction not in users]
         return users[1:]
 
     def list_in_front(self, namespace: str, name: str) -> Iterator[Document]:
         """Yield every object that decides who reaches a Service, which need not be in the graph."""
         for *_, hop in self.list_ways_in(namespace, name):
-            for part in (*self.routes.list_configuration(hop), *self.routes.list_gateways(hop)):
-                yield from (part, *self.list_guards(part))
+            for part in (*self.list_configuration(hop), *self.list_gateways(hop)):
+                yield from (part, *self.list_restrictions(part))
+            yield from self.list_possible_policies(namespace, name)
             # A chart or an overlay may create the Gateway, so a missing one must be searched for.
             for parent in get_list(hop.value, "spec", "parentRefs"):
                 home = get_field(parent, "namespace") or hop.ref.namespace
                 self.resolve(Reference("Gateway", home and str(home), str(get_field(parent, "name"))))
+
+    def list_possible_policies(self, namespace: str, name: str) -> list[Document]:
+        """Return the mesh policies that may select the Pods of a Service, if those Pods are not in Git."""
+        if any(map(describe_pods, self.trace(f"{name}.{namespace}.svc", namespace).objects)):
+            return []
+        policies = self.select(namespace, "mesh policy")
+        for policy in self.select(MESH_ROOT, "mesh policy"):
+            if policy not in policies and not get_field(policy.value, "spec", "selector"):
+                policies.append(policy)
+        return policies
 
     def list_attached(self, document: Document) -> Iterator[Document]:
         """Yield the ways in to a Service, a server or an agent, and the policies for its Pods."""
@@ -329,19 +349,11 @@ class ObjectGraph:
         if document.ref.kind in ("Service", "MCPServer") or (pod and is_agent(document)):
             yield from self.list_in_front(namespace, document.ref.name or "")
         if pod:
-            yield from self.routes.list_policies(document, namespace)
-        for policy in self.routes.find(namespace, "network policy") if pod else ():
+            yield from self.list_policies(document, namespace)
+        for policy in self.select(namespace, "network policy") if pod else ():
             spec = policy.value.get("spec")
             if matches_selector(get_field(spec, "podSelector") or get_field(spec, "endpointSelector"), pod):
                 yield policy
-
-
-_EDGE_FINDERS: Final[Mapping[str, Callable[[ObjectGraph, Document], Iterable[Document]]]] = {
-    # If several apply to one edge, the last is its reason.
-    "is named by": ObjectGraph.list_attached,
-    "sends requests to": ObjectGraph.route,
-    "refers to": ObjectGraph.list_referenced,
-}
 
 
 def _look_up(index: _Index, kind: str, namespace: str | None, name: str) -> list[Document]:

@@ -23,6 +23,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.checkout import CHART_FILE, Checkout
 from kagent_render.sources.deployment import Deployment
@@ -41,7 +42,7 @@ from kagent_render.sources.kinds import (
     split_words,
 )
 from kagent_render.sources.parsing import may_contain_object
-from kagent_render.sources.references import is_agent, is_installation
+from kagent_render.sources.references import ANY, is_agent, is_installation
 from kagent_render.sources.releases import Release
 from kagent_render.sources.routes import may_be_same
 from kagent_render.sources.unread import UnreadFinder
@@ -333,6 +334,7 @@ class Inventory:
             if (
                 source.matters
                 or twin
+                or not needs.consulted.isdisjoint(source.objects)
                 or source.may_affect(needs)
                 or (not source.is_remote and is_changed(source))
             ):
@@ -351,21 +353,31 @@ class Inventory:
             if source.matters:
                 start += source.settings
         self._reached = set(graph.follow(start))
-        for service in graph.list_chart_services():
+        for service in (*graph.list_chart_services(), *graph.dead_ends):
             self._reached.update(graph.list_in_front(*service))
         names = {name for _, name in graph.dead_ends}
+        # kagent runs a server even if no agent uses it.
+        servers = [*graph.find("MCPServer", None, ANY), *graph.find("RemoteMCPServer", None, ANY)]
         for reference in graph.missing:
             # A generator or a name prefix may produce these under a name that no manifest has.
             # `Source.settings` names the files of variables, which are not objects.
             if reference.kind in ("Secret", "ConfigMap") and not reference.name.endswith(MANIFEST_SUFFIXES):
                 names.add(reference.name)
-        return Needs(
+        needs = Needs(
             self._reached,
             [words for words in map(split_words, names) if words],
             set(self._find_server_releases()),
             self._find_targets(),
             self._find_namespaces(),
         )
+        if start:
+            # The dead ends of unused servers must not start a search for charts, so they get their own graph.
+            unused = [server for server in servers if server not in self._reached and is_primary(server)]
+            needs.consulted.update(
+                graph.list_consulted(self._reached),
+                ObjectGraph(graph.objects).follow(unused) if unused else (),
+            )
+        return needs
 
     def _find_targets(self) -> set[str]:
         """Return `Needs.targets`."""

@@ -138,6 +138,7 @@ class Needs:
         releases: The labels of the releases that may provide a missing Service.
         targets: The names of the Services, accounts and roles in `reached`. Any object may point at these.
         namespaces: The namespaces whose accounts an agent uses, or may be able to take over.
+        consulted: The further objects that the risk rules read.
     """
 
     reached: set[Document]
@@ -145,6 +146,7 @@ class Needs:
     releases: set[str]
     targets: set[str] = field(default_factory=set)
     namespaces: set[str] = field(default_factory=set)
+    consulted: set[Document] = field(default_factory=set)
 
 
 @dataclass

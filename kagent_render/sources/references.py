@@ -36,6 +36,7 @@ ANY: Final = "*"
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 
 _KIND_BY_FIELD: Final = {
+    "secretproviderclass": "SecretProviderClass",
     "secretstore": "SecretStore",
     "secret(?!key$)|credential": "Secret",
     "configmap|from$|datasources": "ConfigMap",
@@ -120,7 +121,11 @@ def is_installation(document: Document) -> bool:
     # The controller's settings choose the agents' image, account and built-in tools, and who may call them.
     if ref.kind not in ("Deployment", "StatefulSet", "ConfigMap", "Service"):
         return False
-    if "kagent/controller" in list_programs(document):
+    # With a custom image, the controller still reads its own ConfigMap.
+    settings = get_field(
+        pod_template(document), "spec", "containers", 0, "envFrom", 0, "configMapRef", "name"
+    )
+    if "kagent/controller" in list_programs(document) or settings == "kagent-controller":
         return True
     is_from_chart = get_field(document.value, "metadata", "labels", "app.kubernetes.io/name") == "kagent"
     # The UI forwards the controller's whole API, so its Service is a way in too.

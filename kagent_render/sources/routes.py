@@ -167,14 +167,19 @@ def matches_selector(selector: object, value: object) -> bool:
 
 
 class Routes:
-    """Traces MCP addresses through the deployed `objects`."""
+    """The part of `ObjectGraph` that traces addresses through its `objects`."""
 
     def __init__(self, objects: Iterable[Document]) -> None:
-        self._index: defaultdict[tuple[str, ...], list[Document]] = defaultdict(list)
+        self.objects = list(objects)
         self._traced: dict[object, Route] = {}
-        for document in objects:
+
+    @cached_property
+    def _by_key(self) -> Mapping[tuple[str, ...], list[Document]]:
+        index = defaultdict(list)
+        for document in self.objects:
             for key in _list_index_keys(document):
-                self._index[key].append(document)
+                index[key].append(document)
+        return index
 
     def trace(self, url: str, namespace: str) -> Route:
         """Follow a URL that a Pod in `namespace` connects to."""
@@ -190,9 +195,9 @@ class Routes:
             self._traced[document] = _Tracer(self).follow([start])
         return self._traced[document]
 
-    def find(self, namespace: str, *key: object) -> list[Document]:
+    def select(self, namespace: str, *key: object) -> list[Document]:
         """Return the objects with a key such as (kind,) or (kind, name). An empty namespace means any."""
-        documents = self._index.get(tuple(map(str, key)), ())
+        documents = self._by_key.get(tuple(map(str, key)), ())
         return [document for document in documents if may_be_same(document.ref.namespace, namespace)]
 
     def list_configuration(self, workload: Document) -> list[Document]:
@@ -200,7 +205,7 @@ class Routes:
         documents = [workload]
         for reference in list_data_references(workload):
             if reference.kind == "ConfigMap":
-                found = self.find(workload.ref.namespace or "", "ConfigMap", reference.name)
+                found = self.select(workload.ref.namespace or "", "ConfigMap", reference.name)
                 # Without a namespace, a workload would read the ConfigMaps of all its namesakes.
                 own = [copy for copy in found if copy.path == workload.path and not workload.ref.namespace]
                 documents += own or found
@@ -210,10 +215,10 @@ class Routes:
         """Yield the Gateways that a route attaches to."""
         for reference in get_list(route.value, "spec", "gateways"):  # Istio's form is `[NAMESPACE/]NAME`.
             prefix, _, name = str(reference).rpartition("/")
-            yield from self.find(prefix or route.ref.namespace or "", "Gateway", name)
+            yield from self.select(prefix or route.ref.namespace or "", "Gateway", name)
         for parent in get_list(route.value, "spec", "parentRefs"):
             namespace = get_field(parent, "namespace") or route.ref.namespace
-            yield from self.find(namespace or "", "Gateway", get_field(parent, "name"))
+            yield from self.select(namespace or "", "Gateway", get_field(parent, "name"))
 
     def list_hosts(self, route: Document) -> list[str]:
         """Return the patterns of the hosts that an HTTPRoute or Ingress serves."""
@@ -234,21 +239,21 @@ class Routes:
     @cached_property
     def _by_host(self) -> dict[str, list[Document]]:
         index: dict[str, list[Document]] = {}
-        for route in (*self.find("", "HTTPRoute"), *self.find("", "Ingress")):
+        for route in (*self.select("", "HTTPRoute"), *self.select("", "Ingress")):
             for pattern in self.list_hosts(route):
                 index.setdefault(pattern, []).append(route)
         return index
 
-    def list_policies(self, document: Document, namespace: str) -> list[Document]:
+    def list_policies(self, document: Document, namespace: str = "") -> list[Document]:
         """Return the gateway and mesh policies that act on the requests that pass through an object."""
-        kind = document.ref.kind
-        policies = self.find(namespace, "policy for", kind, document.ref.name)
-        for policy in self.find(namespace, "policy for", kind, ""):
+        kind, namespace = document.ref.kind, namespace or document.ref.namespace or ""
+        policies = self.select(namespace, "policy for", kind, document.ref.name)
+        for policy in self.select(namespace, "policy for", kind, ""):
             selectors = get_list(policy.value, "spec", "targetSelectors")
             if any(matches_selector(selector, document.value) for selector in selectors):
                 policies.append(policy)
         # Istio's policies select Pods. One without a target applies to its whole namespace.
-        mesh_policies = self.find("", "mesh policy")
+        mesh_policies = self.select("", "mesh policy")
         if not mesh_policies:
             return policies
         pod = describe_pods(document)
@@ -309,7 +314,7 @@ class _Tracer:
 
     def __init__(self, routes: Routes) -> None:
         self._routes = routes
-        self._find = routes.find
+        self._find = routes.select
         self._route = Route()
 
     def follow(self, start: Iterable[tuple[Document, _Request]]) -> Route:

@@ -6,10 +6,9 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kagent_render.access.grants import Baseline, Grant
-from kagent_render.access.rules import RULES
-from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Guard, Step
-from scripts import risk_reference
+from kagent_render.access.grants import Baseline, Grant, Wording
+from kagent_render.access.rules.table import RULES
+from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, Restriction, Step
 from tests.access.objects import (
     ADMIN,
     Json,
@@ -172,14 +171,14 @@ def test_finding_says_what_it_replaces(repo: Repository) -> None:
 
 @pytest.mark.parametrize(("scope", "is_covered"), [("shop", True), ("", False)])
 def test_all_namespaces_cover_nothing_outside_the_cluster(scope: str, is_covered: bool) -> None:
-    baseline = Baseline([Grant("run-code", "", "", (), scope="*")])
-    assert (baseline.subtract(Grant("run-code", "", "", (), scope)) is None) == is_covered
+    baseline = Baseline([Grant("run-code", Wording(), (), scope="*")])
+    assert (baseline.subtract(Grant("run-code", Wording(), (), scope)) is None) == is_covered
 
 
 def test_assumed_grant_does_not_hide_a_lost_guard() -> None:
-    unguarded = Grant("restrictions", "", "", (), is_only_guards=True)
+    unguarded = Grant("restrictions", Wording(), (), is_only_restrictions=True)
     assumed = replace(unguarded, assumptions=frozenset([MAY_NOT_BE_DEPLOYED]))
-    guarded = replace(unguarded, guards=frozenset([Guard("read-only", Step("--read-only"))]))
+    guarded = replace(unguarded, restrictions=frozenset([Restriction("read-only", Step("--read-only"))]))
     assert Baseline([assumed, guarded]).subtract(unguarded) == unguarded
 
 
@@ -349,7 +348,3 @@ def test_only_the_widening_gate_speaks_of_widening(repo: Repository) -> None:
     assert review(repo, {}, pod(args=["--port=1"]))["widens"]
     assert "widen" not in run("diff", "--fail-on", "risk", cwd=repo.path).out
     assert "(widens)" in run("diff", "--fail-on", "widening", cwd=repo.path).out
-
-
-def test_reference_is_current() -> None:
-    assert risk_reference.PAGE.read_text() == risk_reference.generate_page()

@@ -1,0 +1,1 @@
+"""One module for each risk rule. `table.py` lists them."""
