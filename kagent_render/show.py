@@ -37,7 +37,7 @@ from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
 from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.model import Unreviewed
-from kagent_render.sources.references import is_agent
+from kagent_render.sources.links.references import is_agent
 
 
 @dataclass(frozen=True)

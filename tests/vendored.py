@@ -9,7 +9,7 @@ from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.source_identity import source_identity, source_key
 from kagent_render.pipeline.vendor import write_store
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 
 def vendor_package(root: Path, source: ArtifactSource, package: Package) -> str:

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from kagent_render.access.environments import Environment
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
-from kagent_render.sources.routes import LOGIN_PROXY, list_programs
+from kagent_render.sources.links.routes import LOGIN_PROXY, list_programs
 
 ADDRESS_ANNOTATION: Final = r"((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
 _ANNOTATIONS: Final = {

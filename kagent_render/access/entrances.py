@@ -19,9 +19,15 @@ from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.manifests.v0 import format_pattern
-from kagent_render.sources.parsing import parse_values
-from kagent_render.sources.references import is_agent, is_installation
-from kagent_render.sources.routes import LOGIN_PROXY, MESH_ROOT, describe_pods, list_programs, pod_template
+from kagent_render.sources.files.parsing import parse_values
+from kagent_render.sources.links.references import is_agent, is_installation
+from kagent_render.sources.links.routes import (
+    LOGIN_PROXY,
+    MESH_ROOT,
+    describe_pods,
+    list_programs,
+    pod_template,
+)
 
 _RESTRICTION_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"

@@ -17,12 +17,12 @@ from typing import Final
 from kagent_render.access.rbac import Rbac
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, is_primary
-from kagent_render.sources.checkout import is_within, parent_paths
 from kagent_render.sources.deployment import Deployment
-from kagent_render.sources.graph import ObjectGraph
+from kagent_render.sources.files.checkout import is_within, parent_paths
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import Source, split_words
-from kagent_render.sources.references import (
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import (
     is_installation,
 )
 

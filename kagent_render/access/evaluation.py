@@ -27,7 +27,7 @@ from kagent_render.pipeline.roots import Root
 from kagent_render.sources.inferred import CompiledObjects, is_same_object
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap, HelmSource, Source
-from kagent_render.sources.references import is_agent, is_installation
+from kagent_render.sources.links.references import is_agent, is_installation
 
 
 @dataclass(eq=False)

@@ -16,9 +16,9 @@ from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests import v0
 from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent, walk_fields
-from kagent_render.sources.parsing import parse_values
-from kagent_render.sources.routes import pod_template
-from kagent_render.sources.secrets import NAME_HASH
+from kagent_render.sources.builds.secrets import NAME_HASH
+from kagent_render.sources.files.parsing import parse_values
+from kagent_render.sources.links.routes import pod_template
 
 _POD_FIELDS: Final[Mapping[str, FieldPath]] = {
     "Pod": ("spec",),

@@ -23,7 +23,7 @@ from kagent_render.access.rbac import (
 from kagent_render.access.steps import Step
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
-from kagent_render.sources.routes import NamespacedName
+from kagent_render.sources.links.routes import NamespacedName
 
 _SECRET_READS: Final = parse_permissions("get,list,watch secrets")
 _SECRET_PATCHES: Final = parse_permissions("patch secrets")

@@ -34,8 +34,8 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.toolpins import Ability, ToolPin
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap, Source
-from kagent_render.sources.references import list_references
-from kagent_render.sources.routes import NamespacedName, matches_selector
+from kagent_render.sources.links.references import list_references
+from kagent_render.sources.links.routes import NamespacedName, matches_selector
 
 SANDBOXED_SHELL: Final = Power(
     Ability.RUN_CODE, extent=named_extent("shell"), qualifier="in its own container"

@@ -17,8 +17,8 @@ from typing import Final, NamedTuple, TypeVar
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.sources.references import list_subjects
-from kagent_render.sources.routes import NamespacedName, matches_selector
+from kagent_render.sources.links.references import list_subjects
+from kagent_render.sources.links.routes import NamespacedName, matches_selector
 
 _T = TypeVar("_T")
 

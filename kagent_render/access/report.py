@@ -21,7 +21,7 @@ from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.kinds import HelmSource
-from kagent_render.sources.routes import NamespacedName
+from kagent_render.sources.links.routes import NamespacedName
 
 _PHRASES: Final = {
     Ability.READ_SECRETS: "read Secrets",

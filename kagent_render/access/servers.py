@@ -25,9 +25,9 @@ from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.toolpins import Ability, ToolPin
-from kagent_render.sources.built import with_default_namespace
-from kagent_render.sources.references import is_installation
-from kagent_render.sources.routes import NamespacedName
+from kagent_render.sources.builds.built import with_default_namespace
+from kagent_render.sources.links.references import is_installation
+from kagent_render.sources.links.routes import NamespacedName
 
 CHART_DEFAULT: Final = "kagent's chart was not read, and by default it lets"
 CHART_SERVER: Final = "kagent-tool-server"

@@ -28,7 +28,7 @@ from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.source_identity import format_source, source_identity
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 _ENTRY_NAME: Final = "entry.json"
 _FORMAT_VERSION: Final = 2

@@ -26,7 +26,7 @@ from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
 from kagent_render.manifests.packages.oci_reference import Endpoint, list_endpoints, parse_image
-from kagent_render.sources.releases import RemoteChart
+from kagent_render.sources.builds.releases import RemoteChart
 
 _CHART_LAYER: Final = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
 _MAX_BYTES: Final = 32 * MIB

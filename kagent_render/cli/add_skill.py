@@ -27,13 +27,13 @@ from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.hub import SAME_COMMIT, AgentBinding, AgentTemplate
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
-from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.pipeline.options import Options
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project
-from kagent_render.sources.edits import FileEdit, write_edits
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.edits import FileEdit, write_edits
+from kagent_render.sources.files.readers import WorkTree
+from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.upgrade.run import upgrade_projects
 
 

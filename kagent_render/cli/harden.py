@@ -12,7 +12,6 @@ from itertools import groupby
 
 import click
 
-from kagent_render.cli.migrate import hide_credentials
 from kagent_render.cli.options import CliOptions, charts_option, offline_option, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document
@@ -25,12 +24,13 @@ from kagent_render.common.errors import RenderError
 from kagent_render.harden.effects import list_agents
 from kagent_render.harden.recipes import NAME_THE_AGENT, READ_ONLY_HINT, RECIPES, Request, is_selected
 from kagent_render.harden.trial import Fix, Version, list_fixes, open_version, try_fix
+from kagent_render.manifests.credentials import hide_credentials
 from kagent_render.manifests.paths import NAMESPACE_PATTERN
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.review.diff import diff_edits
 from kagent_render.review.model import JSON_VERSION
 from kagent_render.review.text import format_text
-from kagent_render.sources.edits import FileEdit, write_edits
+from kagent_render.sources.files.edits import FileEdit, write_edits
 
 _NO_FIX = (
     "No fix applies. The roles of servers outside the catalog are never edited; see `kagent-render show`."

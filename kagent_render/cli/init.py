@@ -24,7 +24,7 @@ from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
-from kagent_render.migrate.adopt import Survey, check_not_deployed, propose_config, survey_directory
+from kagent_render.pipeline.adopt import Survey, check_not_deployed, propose_config, survey_directory
 from kagent_render.pipeline.disk import write_file
 from kagent_render.pipeline.inventory import open_view
 from kagent_render.pipeline.options import no_progress

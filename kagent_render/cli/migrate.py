@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import click
@@ -19,12 +17,12 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
-from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+from kagent_render.manifests.credentials import hide_credentials
 from kagent_render.manifests.external import is_external
 from kagent_render.migrate.losses import is_shell_warning
 from kagent_render.migrate.plan import Migration, plan_migration
 from kagent_render.pipeline.results import ProjectReport
-from kagent_render.sources.edits import write_edits
+from kagent_render.sources.files.edits import write_edits
 from kagent_render.sources.git.repository import find_work_tree_root
 
 
@@ -98,21 +96,6 @@ def command(
         click.echo(f"next: kagent-render render {shlex.quote(str(path))}", err=True)
     if errors:
         raise SystemExit(ExitCode.FINDINGS)
-
-
-def hide_credentials(lines: Iterable[str]) -> Iterator[str]:
-    """Mask the values in a diff that look like credentials.
-
-    The check also considers the value's YAML key or, in a `name`/`value` pair, the name.
-    """
-    previous = ""
-    for line in lines:
-        shown = line
-        for key, value in re.findall(r"""([\w-]+): +["']?([^"',{}\n]+)""", line):
-            if looks_like_credential(previous if key == "value" else key, value):
-                shown = shown.replace(value, "(not shown)")
-            previous = value
-        yield redact_credentials(shown, "(not shown)")
 
 
 def _print_problems(migration: Migration, options: CliOptions) -> None:

@@ -17,7 +17,7 @@ from kagent_render.common.fs import ReadError
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.pipeline.roots import list_root_paths
 from kagent_render.sources.discovery import contains_primary_object
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 

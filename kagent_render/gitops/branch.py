@@ -24,6 +24,7 @@ from kagent_render.gitops.branch_output import (
 )
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import open_roots
+from kagent_render.sources.files.readers import GitRevision
 from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_url_credentials
 from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.git.repository import (
@@ -33,7 +34,6 @@ from kagent_render.sources.git.repository import (
     resolve_commit,
 )
 from kagent_render.sources.git.writer import write_tree
-from kagent_render.sources.readers import GitRevision
 
 _HEADS: Final = "refs/heads/"
 _REF_LOCKED: Final = re.compile(rb"\.lock'|but expected")

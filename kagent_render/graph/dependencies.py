@@ -22,9 +22,9 @@ from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields
 from kagent_render.manifests.v0 import format_pattern
-from kagent_render.sources.graph import ObjectGraph
-from kagent_render.sources.references import locate_references
-from kagent_render.sources.routes import NamespacedName, pod_template
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import locate_references
+from kagent_render.sources.links.routes import NamespacedName, pod_template
 
 _LISTED_ELSEWHERE: Final = re.compile(r".*Agent.*|Harness|ServiceAccount|.* label|\*")
 """The kinds of reference that the compiler's tree of sub-agents, or a profile, resolves more exactly."""

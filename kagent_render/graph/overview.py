@@ -22,7 +22,7 @@ from kagent_render.manifests.hub import Isolation, SecretKeyRef
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.status import derive_conditions
-from kagent_render.sources.graph import ObjectGraph
+from kagent_render.sources.links.graph import ObjectGraph
 
 _Json = dict[str, Any]
 

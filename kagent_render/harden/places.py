@@ -15,12 +15,12 @@ from kagent_render.common.formats.document import Document
 from kagent_render.harden.splice import APPEND
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.migrate.rewrite import format_document
-from kagent_render.sources.built import source_document
-from kagent_render.sources.checkout import CHART_FILE
-from kagent_render.sources.deployers import list_source_fields
+from kagent_render.sources.builds.built import source_document
+from kagent_render.sources.builds.deployers import list_source_fields
+from kagent_render.sources.files.checkout import CHART_FILE
+from kagent_render.sources.files.parsing import parse_values
+from kagent_render.sources.files.rewrite import format_document
 from kagent_render.sources.kinds import HelmSource, KustomizeSource, Source
-from kagent_render.sources.parsing import parse_values
 
 Fields = list[tuple[FieldPath, Any]]
 

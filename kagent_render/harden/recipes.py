@@ -32,8 +32,8 @@ from kagent_render.harden.splice import APPEND
 from kagent_render.manifests import v0
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.toolpins import Ability
-from kagent_render.sources.references import RBAC_GROUP, list_subjects
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.links.references import RBAC_GROUP, list_subjects
+from kagent_render.sources.links.routes import pod_template
 
 _ACTIONS: Final = (Ability.CHANGE_CLUSTER, Ability.RUN_CODE, Ability.WRITE, Ability.SEND_DATA)
 _DISABLE_BASH: Final = ("runtimeDefaults", "builtinTools", "disableBash")

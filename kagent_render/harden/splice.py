@@ -15,7 +15,7 @@ import yaml
 from ruamel.yaml.comments import CommentedMap
 
 from kagent_render.common.diagnostics.model import FieldPath
-from kagent_render.migrate.rewrite import add_styles, format_styled
+from kagent_render.sources.files.rewrite import add_styles, format_styled
 
 APPEND: Final = "-"
 """As the last part of a field, it stands for a new item at the end of a list, as in a JSON patch."""

@@ -26,6 +26,8 @@ _NOTHING = re.compile(r"(?!)")
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "http://kagent-apply.kagent:8085"
 
+SUBSTRATE_PLACEHOLDERS: Final = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
+"""The values that `init` writes to `spec.substrate`."""
 CONTROLLER_TARGET: Final = "kagent/v1"
 """The target for agents that kagent 1.0's controller runs."""
 

@@ -6,7 +6,7 @@ import itertools
 import math
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -288,3 +288,18 @@ def _is_safe_to_show(line: str) -> bool:
     name, _, value = line.partition(":")
     private = _URL_CREDENTIALS.search(line) is not None
     return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
+
+
+def hide_credentials(lines: Iterable[str]) -> Iterator[str]:
+    """Mask the values in a diff that look like credentials.
+
+    The check also considers the value's YAML key or, in a `name`/`value` pair, the name.
+    """
+    previous = ""
+    for line in lines:
+        shown = line
+        for key, value in re.findall(r"""([\w-]+): +["']?([^"',{}\n]+)""", line):
+            if looks_like_credential(previous if key == "value" else key, value):
+                shown = shown.replace(value, "(not shown)")
+            previous = value
+        yield redact_credentials(shown, "(not shown)")

@@ -19,6 +19,7 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.unused import find_references
 
+NEW_GROUP: Final = "api.kagent.dev"
 OLD_GROUP: Final = "kagent.dev"
 OLD_VERSION: Final = f"{OLD_GROUP}/v1alpha2"
 FIRST_VERSION: Final = f"{OLD_GROUP}/v1alpha1"

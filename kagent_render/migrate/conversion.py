@@ -17,6 +17,7 @@ from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.v0 import (
     DECLARATIVE,
+    NEW_GROUP,
     NOT_FOUND,
     OLD_GROUP,
     ReferenceField,
@@ -24,11 +25,11 @@ from kagent_render.manifests.v0 import (
     merge_headers,
     service_server_spec,
 )
-from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter, server_key
+from kagent_render.migrate.fields import NEW_VERSION, AgentConverter, Converter, server_key
 from kagent_render.migrate.generated import BlockedError, Pinner, dependency_converter, harness_spec
 from kagent_render.migrate.losses import blocked, check_agent, check_child, check_dependency, lossy
 from kagent_render.migrate.objects import Build, Catalog, SourceObject
-from kagent_render.migrate.rewrite import add_styles
+from kagent_render.sources.files.rewrite import add_styles
 
 _DEPENDENCIES: Final = ("ModelConfig", "RemoteMCPServer")
 

@@ -25,9 +25,9 @@ from kagent_render.manifests.v0 import (
 )
 from kagent_render.migrate.objects import Catalog, SourceObject
 from kagent_render.pipeline.roots import Root
-from kagent_render.sources.checkout import Checkout
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.selectors import may_select
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.selectors import may_select
+from kagent_render.sources.files.checkout import Checkout
 
 _OLD_API: Final = (
     r"(?<![\w./-])((agents|modelconfigs|remotemcpservers)\.)?kagent\.dev(/v1alpha2(/\w+)?|/\*)?(?![\w./-])"

@@ -17,9 +17,9 @@ from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.v0 import (
     DECLARATIVE,
     DEFAULT_MODEL,
+    NEW_GROUP,
 )
 
-NEW_GROUP: Final = "api.kagent.dev"
 NEW_VERSION: Final = f"{NEW_GROUP}/v1alpha3"
 
 _TEMPLATE_FIELDS: Final = {

@@ -22,9 +22,9 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.objects import SourceObject
-from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.pipeline.roots import Root
-from kagent_render.sources.edits import EditedFiles, FileEdit
+from kagent_render.sources.files.edits import EditedFiles, FileEdit
+from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
 
 
 class Workspace:

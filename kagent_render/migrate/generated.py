@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterator
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from ruamel.yaml.comments import CommentedMap
 
@@ -24,13 +24,10 @@ from kagent_render.manifests.v0 import (
 )
 from kagent_render.migrate.fields import Converter
 from kagent_render.migrate.losses import blocked, is_portable_variable
-from kagent_render.migrate.rewrite import add_styles
+from kagent_render.sources.files.rewrite import add_styles
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.resolve import PinResolver
-
-SUBSTRATE_PLACEHOLDERS: Final = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
-"""The values that `init` writes to `spec.substrate`."""
 
 
 class BlockedError(RenderError):

@@ -23,9 +23,9 @@ from kagent_render.manifests.v0 import (
     OLD_VERSION,
 )
 from kagent_render.pipeline.roots import Root
-from kagent_render.sources.built import source_document, with_default_namespace
-from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.builds.built import source_document, with_default_namespace
 from kagent_render.sources.discovery import Services, Sources, discover_sources
+from kagent_render.sources.files.checkout import Checkout
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\w*\.\.\.\w*\}))")
 """Matches the dollar signs to escape for Flux. `${NAME...}` is an unresolved variable and is left alone."""

@@ -20,16 +20,17 @@ from kagent_render.common.formats.document import as_mapping
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.v0 import (
     DECLARATIVE,
+    NEW_GROUP,
     OLD_GROUP,
     OLD_VERSION,
 )
 from kagent_render.migrate.conversion import Converted
-from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter
+from kagent_render.migrate.fields import NEW_VERSION, AgentConverter, Converter
 from kagent_render.migrate.files import Workspace
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject
-from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents
-from kagent_render.sources.checkout import KUSTOMIZATION_NAMES
-from kagent_render.sources.selectors import may_select
+from kagent_render.sources.builds.selectors import may_select
+from kagent_render.sources.files.checkout import KUSTOMIZATION_NAMES
+from kagent_render.sources.files.rewrite import Replacement, add_styles, rewrite_documents
 
 _NEW_SELECTOR: Final = {"group": NEW_GROUP, "version": "v1alpha3", "apiVersion": NEW_VERSION}
 _DEPLOYER_GROUPS: Final = ("kustomize.toolkit.fluxcd.io/", "argoproj.io/")

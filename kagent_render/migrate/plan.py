@@ -16,9 +16,10 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import CONTROLLER_TARGET, V0_TARGET
+from kagent_render.manifests.config import CONTROLLER_TARGET, SUBSTRATE_PLACEHOLDERS, V0_TARGET
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.objects import get_field, is_foreign_agent, is_primary
+from kagent_render.manifests.v0 import NEW_GROUP
 from kagent_render.migrate.charts import can_expand, check_leftover_agents, find_disabled
 from kagent_render.migrate.conversion import Conversion, Expectation
 from kagent_render.migrate.dependents import (
@@ -27,17 +28,17 @@ from kagent_render.migrate.dependents import (
     check_installation,
     check_selectors,
 )
-from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION
+from kagent_render.migrate.fields import NEW_VERSION
 from kagent_render.migrate.files import Workspace, convert_manifests
-from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS, Pinner
+from kagent_render.migrate.generated import Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
-from kagent_render.migrate.rewrite import Replacement, format_document
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
-from kagent_render.sources.edits import FileEdit
+from kagent_render.sources.files.edits import FileEdit
+from kagent_render.sources.files.rewrite import Replacement, format_document
 
 _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
 _OVERLAY_HINT: Final = "remove the kustomize patch or transformer for this object, migrate, then redo it"

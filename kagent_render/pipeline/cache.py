@@ -36,8 +36,8 @@ from kagent_render.manifests.decoding import DecodedDocument, decode_document, r
 from kagent_render.manifests.objects import SECRET_KINDS, CachedFile, CachedLocator, is_input
 from kagent_render.manifests.serialization import deserialize_resource, serialize_resource
 from kagent_render.pipeline.roots import Root
+from kagent_render.sources.builds.overlays import Kustomizations
 from kagent_render.sources.discovery import Sources, discover_sources
-from kagent_render.sources.overlays import Kustomizations
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""

@@ -34,9 +34,9 @@ from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.roots import Root, open_commit, open_output
 from kagent_render.pipeline.sync import OutputDiff, find_locks
-from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.builds.overlays import Kustomizations
 from kagent_render.sources.discovery import Sources, discover_sources
-from kagent_render.sources.overlays import Kustomizations
+from kagent_render.sources.files.checkout import Checkout
 
 _T = TypeVar("_T")
 _RECENT_COMMITS: Final = 5

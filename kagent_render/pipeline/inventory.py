@@ -31,19 +31,19 @@ from kagent_render.pipeline.roots import (
     open_repository_files,
     open_roots_at,
 )
-from kagent_render.sources.built import with_default_namespace
-from kagent_render.sources.checkout import Checkout, is_within, parent_paths
+from kagent_render.sources.builds.built import with_default_namespace
+from kagent_render.sources.builds.releases import Release, RemoteChart, read_listed
 from kagent_render.sources.cluster import Cluster, ClusterSource
 from kagent_render.sources.discovery import discover_sources
+from kagent_render.sources.files.checkout import Checkout, is_within, parent_paths
+from kagent_render.sources.files.readers import WorkTree
 from kagent_render.sources.git.command import GitRunner
-from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.inferred import CompiledObjects, InferredProject, infer_projects, list_used
 from kagent_render.sources.inventory import Inventory
 from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap, HelmSource, Source
-from kagent_render.sources.readers import WorkTree
-from kagent_render.sources.references import is_agent, is_installation, list_references
-from kagent_render.sources.releases import Release, RemoteChart, read_listed
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import is_agent, is_installation, list_references
+from kagent_render.sources.links.routes import pod_template
 
 _Options = TypeVar("_Options", bound=RunOptions)
 

@@ -41,14 +41,14 @@ from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.files.checkout import Checkout
+from kagent_render.sources.files.readers import GitIndex, GitRevision, WorkTree
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
     head_commit,
     read_commit_ids,
 )
-from kagent_render.sources.readers import GitIndex, GitRevision, WorkTree
 
 if TYPE_CHECKING:
     from kagent_render.sources.inferred import InferredProject

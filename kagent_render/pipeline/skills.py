@@ -21,7 +21,7 @@ from kagent_render.pipeline.fetch import download_locked, fetch_artifacts, to_se
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.working_copy import WorkingCopy, read_skill_directory
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 
 def load_skills(

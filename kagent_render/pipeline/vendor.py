@@ -51,7 +51,7 @@ from kagent_render.pipeline.disk import DiskOutput, lock_output
 from kagent_render.pipeline.fetch import fetch_artifacts, read_locked_selections, verify_against_locks
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 _CONTENT: Final = re.compile(r"sha256-[0-9a-f]{64}")
 _TEMPORARY: Final = re.compile(r"\..+\.kagent-render~")

@@ -40,9 +40,9 @@ from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.roots import Root
-from kagent_render.sources.checkout import is_within
+from kagent_render.sources.files.checkout import is_within
+from kagent_render.sources.files.readers import WorkTree
 from kagent_render.sources.git.objects import is_object_id
-from kagent_render.sources.readers import WorkTree
 
 
 def read_skill_directory(name: str, directory: Path) -> Package:

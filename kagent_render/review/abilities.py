@@ -28,7 +28,7 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.review.changes import Change, ChangeKind, Effect, Patch
 from kagent_render.review.sides import Side
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.links.routes import pod_template
 
 
 def compare_abilities(profiles: Iterable[Profile], comparison: Comparison) -> list[Change]:

@@ -21,11 +21,11 @@ from kagent_render.manifests.v0 import as_v1alpha2
 from kagent_render.review.changes import Change, ChangeKind, Effect
 from kagent_render.review.edits import Edit, describe_edit, list_edits
 from kagent_render.review.sides import AgentVersion, Side
-from kagent_render.sources.deployers import apply_policy
+from kagent_render.sources.builds.deployers import apply_policy
+from kagent_render.sources.builds.secrets import NAME_HASH
 from kagent_render.sources.inferred import is_same_object
 from kagent_render.sources.kinds import Source
-from kagent_render.sources.references import ANY, RBAC_GROUP, is_agent, list_references
-from kagent_render.sources.secrets import NAME_HASH
+from kagent_render.sources.links.references import ANY, RBAC_GROUP, is_agent, list_references
 
 NEWLY_USED: Final = "not edited, but now in use"
 NEW_VALUES: Final = "its values were edited or encrypted again"

@@ -15,7 +15,7 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.review.changes import Effect
 from kagent_render.review.model import AgentWarning, Subject
 from kagent_render.review.sides import AgentVersion
-from kagent_render.sources.routes import matches_selector
+from kagent_render.sources.links.routes import matches_selector
 
 _REFUSALS: Final = frozenset(
     (Reason.REFUSED_BY_KAGENT, Reason.PROMPT_TEMPLATE_INVALID, Reason.PROMPT_RENDER_FAILED)

@@ -25,10 +25,10 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, get_list, unwrap_lists
 from kagent_render.manifests.paths import NAME_PATTERN, NAMESPACE_PATTERN
-from kagent_render.sources.graph import ObjectGraph
 from kagent_render.sources.kinds import Context, Gap, Source
-from kagent_render.sources.references import RBAC_GROUP, is_agent, is_installation, list_references
-from kagent_render.sources.routes import is_proxy
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import RBAC_GROUP, is_agent, is_installation, list_references
+from kagent_render.sources.links.routes import is_proxy
 
 # kustomize/cluster-reader allows listing exactly the next two tables.
 BUILT_IN_RESOURCES: Final = {

@@ -11,10 +11,10 @@ from collections.abc import Sequence
 
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
-from kagent_render.sources.checkout import is_kustomization, parent_paths
-from kagent_render.sources.entrypoints import may_deploy
+from kagent_render.sources.builds.entrypoints import may_deploy
+from kagent_render.sources.files.checkout import is_kustomization, parent_paths
 from kagent_render.sources.kinds import HelmSource, Source
-from kagent_render.sources.references import is_agent, is_installation
+from kagent_render.sources.links.references import is_agent, is_installation
 
 
 class Deployment:

@@ -27,10 +27,10 @@ from kagent_render.manifests.config import EntryPoint, PathFilter, RenderConfig,
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY, check_not_deployed
 from kagent_render.manifests.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.built import merge_entrypoints, with_default_namespace
-from kagent_render.sources.checkout import Checkout, is_kustomization
-from kagent_render.sources.overlays import Kustomizations
-from kagent_render.sources.parsing import (
+from kagent_render.sources.builds.built import merge_entrypoints, with_default_namespace
+from kagent_render.sources.builds.overlays import Kustomizations
+from kagent_render.sources.files.checkout import Checkout, is_kustomization
+from kagent_render.sources.files.parsing import (
     ParsedFile,
     describe_read_error,
     describe_unreadable,
@@ -40,7 +40,7 @@ from kagent_render.sources.parsing import (
     mentions_primary_group,
     parse_file,
 )
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
 """A function that takes file contents by path, and returns the parsed documents of the cached files."""
@@ -125,7 +125,7 @@ def discover_sources(
     )
     # Manifests from standard input have already been built.
     if may_build and not isinstance(reader, ExplicitFiles):
-        from kagent_render.sources.selection import build_project  # most projects do not need it
+        from kagent_render.sources.builds.selection import build_project  # most projects do not need it
 
         entrypoints, diagnostics, claimed, missing_paths = build_project(
             checkout, config, files, kustomizations

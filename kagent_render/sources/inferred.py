@@ -17,11 +17,11 @@ from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import CONTROLLER_TARGET, RenderConfig, SubstrateConfig
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import is_input
-from kagent_render.sources.built import with_default_namespace
-from kagent_render.sources.graph import ObjectGraph
+from kagent_render.sources.builds.built import with_default_namespace
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE, Inventory
 from kagent_render.sources.kinds import Source
-from kagent_render.sources.references import is_agent, list_references
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import is_agent, list_references
 
 _PLACEHOLDER_IMAGE: Final = f"registry.example.com/agent-runtime@sha256:{'0' * 64}"
 

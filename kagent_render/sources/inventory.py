@@ -25,11 +25,12 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
 from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.checkout import CHART_FILE, Checkout
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.helm import FetchChart
+from kagent_render.sources.builds.releases import Release
 from kagent_render.sources.deployment import Deployment
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.graph import ObjectGraph
-from kagent_render.sources.helm import FetchChart
+from kagent_render.sources.files.checkout import CHART_FILE, Checkout
+from kagent_render.sources.files.parsing import may_contain_object
 from kagent_render.sources.kinds import (
     Context,
     FileSource,
@@ -41,10 +42,9 @@ from kagent_render.sources.kinds import (
     find_releases,
     split_words,
 )
-from kagent_render.sources.parsing import may_contain_object
-from kagent_render.sources.references import ANY, is_agent, is_installation
-from kagent_render.sources.releases import Release
-from kagent_render.sources.routes import may_be_same
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import ANY, is_agent, is_installation
+from kagent_render.sources.links.routes import may_be_same
 from kagent_render.sources.unread import UnreadFinder
 
 DEFAULT_NAMESPACE: Final = "kagent"

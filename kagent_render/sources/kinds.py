@@ -21,35 +21,38 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, MANIFEST_SUFFIXES
-from kagent_render.sources.builder import Builder
-from kagent_render.sources.built import (
+from kagent_render.sources.builds.builder import Builder
+from kagent_render.sources.builds.built import (
     BuildError,
     may_be_source,
     split_stream,
     with_default_namespace,
     with_metadata,
 )
-from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths, resolve_path
-from kagent_render.sources.deployers import find_deployers
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.graph import ObjectGraph
-from kagent_render.sources.helm import ChartBuild, FetchChart
-from kagent_render.sources.helm_templates import is_cluster_independent, without_prompt_text
-from kagent_render.sources.kustomize import DroppedEntry
-from kagent_render.sources.parsing import (
+from kagent_render.sources.builds.deployers import find_deployers
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.helm import ChartBuild, FetchChart
+from kagent_render.sources.builds.helm_templates import is_cluster_independent, without_prompt_text
+from kagent_render.sources.builds.kustomize import DroppedEntry
+from kagent_render.sources.builds.releases import Release, RemoteChart, is_kagent_chart, read_releases
+from kagent_render.sources.builds.secrets import without_comments
+from kagent_render.sources.builds.substitution import MARKER_PREFIX, list_variables
+from kagent_render.sources.builds.switches import list_ignored_switches
+from kagent_render.sources.files.checkout import (
+    CHART_FILE,
+    Checkout,
+    is_kustomization,
+    parent_paths,
+    resolve_path,
+)
+from kagent_render.sources.files.parsing import (
     mentions_compiled_version,
     mentions_deployer,
     mentions_kagent,
     parse_values,
     visible_text,
 )
-from kagent_render.sources.references import Reference, is_agent, list_upstreams
-from kagent_render.sources.releases import Release, RemoteChart, is_kagent_chart, read_releases
-from kagent_render.sources.routes import PROXY
-from kagent_render.sources.secrets import without_comments
-from kagent_render.sources.substitution import MARKER_PREFIX, list_variables
-from kagent_render.sources.switches import list_ignored_switches
-from kagent_render.sources.units import (
+from kagent_render.sources.files.units import (
     CREDENTIAL_KEY,
     digest_units,
     keep_items,
@@ -58,6 +61,9 @@ from kagent_render.sources.units import (
     split_values,
     without_tuning,
 )
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import Reference, is_agent, list_upstreams
+from kagent_render.sources.links.routes import PROXY
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""

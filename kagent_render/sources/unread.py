@@ -21,19 +21,23 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import SkippedEntry, SkipReason
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.built import split_stream
-from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, parent_paths, resolve_path
-from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap
-from kagent_render.sources.parsing import (
+from kagent_render.sources.builds.built import split_stream
+from kagent_render.sources.builds.releases import is_kagent_chart
+from kagent_render.sources.files.checkout import (
+    CHART_FILE,
+    Checkout,
+    is_kustomization,
+    parent_paths,
+    resolve_path,
+)
+from kagent_render.sources.files.parsing import (
     find_opaque_content,
     mentions_agent,
     mentions_compiled_version,
     mentions_kagent,
     parse_values,
 )
-from kagent_render.sources.references import is_agent
-from kagent_render.sources.releases import is_kagent_chart
-from kagent_render.sources.units import (
+from kagent_render.sources.files.units import (
     Unit,
     digest_units,
     normalize,
@@ -44,6 +48,8 @@ from kagent_render.sources.units import (
     strip_comments,
     without_tuning,
 )
+from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap
+from kagent_render.sources.links.references import is_agent
 
 _PROGRAMS: Final = {
     "Terraform": re.compile(r"\.(tf|tofu|tfvars|hcl|tftpl)(\.json)?$"),

@@ -22,8 +22,8 @@ from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.syntax import has_userinfo
-from kagent_render.sources.built import SourceTrace
-from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.builds.built import SourceTrace
+from kagent_render.sources.files.checkout import Checkout
 
 _ARTIFACT: Final = r"(skills|plugins)\[\d+\]\.source\.(oci|git\.commit|bucket\.s3\.versionId)"
 _PIN_FIELDS: Final = {

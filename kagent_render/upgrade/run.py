@@ -37,7 +37,7 @@ from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, tr
 from kagent_render.pipeline.vendor import vendor_roots
 from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
-from kagent_render.sources.edits import EditedFiles, FileEdit, write_edits
+from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.pins import Pin, find_pins
 
 _MAX_PASSES: Final = 5

@@ -15,7 +15,7 @@ from kagent_render.common.fs import MemoryFiles
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
-from kagent_render.sources.readers import GitRevision, WorkTree
+from kagent_render.sources.files.readers import GitRevision, WorkTree
 from tests.vendored import vendor_package
 
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "3HL4kq"), "a")

@@ -15,7 +15,7 @@ import pytest
 
 from kagent_render.common.fs import Listing, ReadError
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 from tests.cli.skills import ATTRIBUTES, ENDPOINT, INDEX, STORE, serve, skill, template, write_root
 from tests.cli.team import edit
 from tests.running import Run, run, tree

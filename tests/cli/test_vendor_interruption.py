@@ -15,7 +15,7 @@ import pytest
 from kagent_render.artifacts.store import is_intact, open_store
 from kagent_render.pipeline import disk
 from kagent_render.pipeline import vendor as vendor_write
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 from tests.cli.skills import STORE, serve, skill, write_root
 from tests.properties.test_interruption import CrashError, CrashingOutput
 from tests.running import run, tree

@@ -15,7 +15,7 @@ from kagent_render.common.net import MIB, SizeLimits, Timeouts
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
 from kagent_render.manifests.source_identity import identity_key, source_identity
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import EXAMPLE, copy_example, run
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.sources import programs
+from kagent_render.sources.builds import programs
 from tests.inputs.charts import application, chart_files, resource, with_flux
 from tests.inputs.repository import AGENTS, Repository, config, flux
 from tests.inputs.test_dependencies import RETYPE, data, workload

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.sources import programs
+from kagent_render.sources.builds import programs
 from tests.inputs.repository import (
     AGENTS,
     Repository,

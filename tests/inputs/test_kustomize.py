@@ -12,7 +12,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.sources import programs
+from kagent_render.sources.builds import programs
 from tests.inputs.repository import (
     AGENTS,
     OVERLAY,

@@ -9,8 +9,8 @@ import pytest
 from kagent_render.artifacts import charts
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.sources import programs
-from kagent_render.sources.releases import RemoteChart
+from kagent_render.sources.builds import programs
+from kagent_render.sources.builds.releases import RemoteChart
 from tests.inputs.charts import application, resource, with_flux
 from tests.inputs.repository import Repository, flux
 from tests.inputs.test_coverage import CLERK, PROMPT, RELEASE_TF, client, edit

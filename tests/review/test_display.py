@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from kagent_render.manifests.display import hide_values
-from kagent_render.sources.outlines import outline_file
+from kagent_render.sources.files.outlines import outline_file
 from tests.inputs.repository import Repository
 from tests.review.test_meaning import kmcp
 from tests.review.test_v0 import repo, review

@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kagent_render.sources.readers import GitIndex, GitRevision
+from kagent_render.sources.files.readers import GitIndex, GitRevision
 from tests.support import skip_or_fail
 
 ENVIRONMENT = {

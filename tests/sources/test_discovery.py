@@ -11,7 +11,7 @@ from kagent_render.common.fs import MemoryFiles, ReadError, StandardInput
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.sources.discovery import Sources, discover_sources, list_source_files
-from kagent_render.sources.readers import GitIndex
+from kagent_render.sources.files.readers import GitIndex
 from tests.sources.git_repositories import commit_files, git
 
 CONFIG = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec:\n"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.sources.built import parse_built
-from kagent_render.sources.selectors import may_select
+from kagent_render.sources.builds.built import parse_built
+from kagent_render.sources.builds.selectors import may_select
 from tests.support import find_program
 
 _MANIFEST = """\

@@ -11,7 +11,7 @@ from kagent_render.access.pods import Pod
 from kagent_render.access.profiles import Connection
 from kagent_render.access.rbac import ANY
 from kagent_render.access.servers import normalize_address
-from kagent_render.sources.routes import find_addresses, pod_template
+from kagent_render.sources.links.routes import find_addresses, pod_template
 
 _P = ParamSpec("_P")
 

@@ -31,8 +31,8 @@ from kagent_render.manifests.objects import (
     walk_fields,
 )
 from kagent_render.manifests.providers import PROVIDERS
-from kagent_render.sources.references import is_installation
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.links.references import is_installation
+from kagent_render.sources.links.routes import pod_template
 
 CONVERSATIONS: Final = "the conversations"
 

@@ -19,8 +19,8 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import (
     get_field,
 )
-from kagent_render.sources.references import is_installation
-from kagent_render.sources.routes import matches_selector, pod_template
+from kagent_render.sources.links.references import is_installation
+from kagent_render.sources.links.routes import matches_selector, pod_template
 
 
 def list_grants(profile: Profile) -> Iterator[Grant]:

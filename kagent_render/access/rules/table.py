@@ -24,7 +24,7 @@ from kagent_render.access.rules import (
     workload,
 )
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE
-from kagent_render.sources.substitution import list_variables
+from kagent_render.sources.builds.substitution import list_variables
 
 DOCUMENTATION: Final = "https://github.com/OWNER/kagent-gitops/blob/main/docs/reference/risk.md"
 """The page that has a heading for each rule."""

@@ -17,7 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests import v0
 from kagent_render.sources.kinds import HelmSource
-from kagent_render.sources.references import is_agent
+from kagent_render.sources.links.references import is_agent
 
 
 def list_grants(profile: Profile) -> Iterator[Grant]:
@@ -30,7 +30,7 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
     chart's unread values or patches counts, and so does any missing file in a build with kagent objects.
     """
     # A gap has a digest for each release (its chart, version, name, namespace and values), YAML document,
-    # Terraform block or command. `_TUNING` in sources/units.py lists the values that are left out.
+    # Terraform block or command. `_TUNING` in sources/files/units.py lists the values that are left out.
     for gap in profile.gaps:
         is_left_out = gap.source in profile.environment.left_out
         # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.

@@ -36,8 +36,8 @@ from kagent_render.manifests.objects import (
     walk_fields,
     walk_strings,
 )
-from kagent_render.sources.references import is_installation
-from kagent_render.sources.routes import pod_template
+from kagent_render.sources.links.references import is_installation
+from kagent_render.sources.links.routes import pod_template
 
 _VERBOSITY: Final = re.compile(r"(?i).*[ _-](debug|verbose|verbosity)")
 

@@ -15,24 +15,18 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import get_field, is_input, is_primary, walk_fields
-from kagent_render.sources.built import (
+from kagent_render.sources.builds.built import (
     BuildError,
     SourceTrace,
     build_diagnostic,
     parse_built,
 )
-from kagent_render.sources.checkout import is_within, parent_paths
-from kagent_render.sources.deployers import check_scanned_files
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.helm import ChartBuild
-from kagent_render.sources.kustomize import BuildPlan, KustomizeBuild, check_images
-from kagent_render.sources.parsing import (
-    may_contain_input,
-    may_contain_variable,
-    mentions_deployer,
-)
-from kagent_render.sources.secrets import NAME_HASH
-from kagent_render.sources.substitution import (
+from kagent_render.sources.builds.deployers import check_scanned_files
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.helm import ChartBuild
+from kagent_render.sources.builds.kustomize import BuildPlan, KustomizeBuild, check_images
+from kagent_render.sources.builds.secrets import NAME_HASH
+from kagent_render.sources.builds.substitution import (
     MARKER_PREFIX,
     Variables,
     list_variables,
@@ -40,6 +34,12 @@ from kagent_render.sources.substitution import (
     mark_emptied,
     read_markers,
     take_unresolved,
+)
+from kagent_render.sources.files.checkout import is_within, parent_paths
+from kagent_render.sources.files.parsing import (
+    may_contain_input,
+    may_contain_variable,
+    mentions_deployer,
 )
 
 

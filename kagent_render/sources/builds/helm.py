@@ -28,17 +28,17 @@ from kagent_render.manifests.objects import (
     is_input,
     is_primary,
 )
-from kagent_render.sources.built import (
+from kagent_render.sources.builds.built import (
     BuildError,
     SourceTrace,
     build_diagnostic,
     parse_built,
     with_default_namespace,
 )
-from kagent_render.sources.checkout import CHART_FILE, Checkout, resolve_path
-from kagent_render.sources.kustomize import KustomizeBuild, Planner
-from kagent_render.sources.programs import COPY, cache_build, run_builder
-from kagent_render.sources.releases import Release, RemoteChart
+from kagent_render.sources.builds.kustomize import KustomizeBuild, Planner
+from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
+from kagent_render.sources.builds.releases import Release, RemoteChart
+from kagent_render.sources.files.checkout import CHART_FILE, Checkout, resolve_path
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
 _ERROR_POSITION: Final = re.compile(r"([\w./-]+/templates/[\w./-]+)(?::(\d+))?")

@@ -15,7 +15,7 @@ import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import contains_secret
-from kagent_render.sources.built import split_stream
+from kagent_render.sources.builds.built import split_stream
 
 NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
 """Matches the hash suffix that kustomize appends to the name of a generated Secret or ConfigMap."""

@@ -25,11 +25,17 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
-from kagent_render.sources.built import BuildError, build_diagnostic, parse_built
-from kagent_render.sources.checkout import Checkout, is_kustomization, read_shared, resolve_path
-from kagent_render.sources.parsing import mentions_compiled_version, mentions_deployer
-from kagent_render.sources.programs import COPY, cache_build, run_builder
-from kagent_render.sources.secrets import blank_file, blank_secrets, blank_value, find_copies, is_encrypted
+from kagent_render.sources.builds.built import BuildError, build_diagnostic, parse_built
+from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
+from kagent_render.sources.builds.secrets import (
+    blank_file,
+    blank_secrets,
+    blank_value,
+    find_copies,
+    is_encrypted,
+)
+from kagent_render.sources.files.checkout import Checkout, is_kustomization, read_shared, resolve_path
+from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
 
 # kustomize accepts field names in any case, so these are in lower case.
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")

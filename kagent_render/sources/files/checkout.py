@@ -17,7 +17,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
-from kagent_render.sources.readers import WorkTree
+from kagent_render.sources.files.readers import WorkTree
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART_FILE: Final = "Chart.yaml"

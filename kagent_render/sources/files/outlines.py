@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.objects import get_field
-from kagent_render.sources.units import split_code, split_commands
+from kagent_render.sources.files.units import split_code, split_commands
 
 _MAX_DEPTH: Final = 30
 

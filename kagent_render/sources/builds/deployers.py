@@ -22,8 +22,9 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.built import build_diagnostic, with_default_namespace, with_metadata
-from kagent_render.sources.checkout import (
+from kagent_render.sources.builds.built import build_diagnostic, with_default_namespace, with_metadata
+from kagent_render.sources.builds.kustomize import BuildPlan, Planner
+from kagent_render.sources.files.checkout import (
     CHART_FILE,
     KUSTOMIZATION_NAMES,
     Checkout,
@@ -32,8 +33,7 @@ from kagent_render.sources.checkout import (
     parent_paths,
     resolve_path,
 )
-from kagent_render.sources.kustomize import BuildPlan, Planner
-from kagent_render.sources.parsing import mentions_deployer
+from kagent_render.sources.files.parsing import mentions_deployer
 
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")

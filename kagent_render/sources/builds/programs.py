@@ -20,9 +20,9 @@ from kagent_render import __version__
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.credentials import find_key
-from kagent_render.sources.built import BuildError, build_diagnostic, split_stream
-from kagent_render.sources.checkout import BuildCache
-from kagent_render.sources.secrets import blank_secrets
+from kagent_render.sources.builds.built import BuildError, build_diagnostic, split_stream
+from kagent_render.sources.builds.secrets import blank_secrets
+from kagent_render.sources.files.checkout import BuildCache
 
 COPY: Final = "repository"
 """The directory that holds the copied files, relative to the program's working directory."""

@@ -18,11 +18,11 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, is_input, is_primary, walk_fields
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.built import build_diagnostic
-from kagent_render.sources.checkout import Checkout, is_kustomization, parent_paths
-from kagent_render.sources.deployers import Deployer, find_deployers, load_ignore_rules, plan_deployer
-from kagent_render.sources.kustomize import BuildPlan, Planner
-from kagent_render.sources.parsing import ParsedFile, is_unrelated_json, mentions_deployer, parse_file
+from kagent_render.sources.builds.built import build_diagnostic
+from kagent_render.sources.builds.deployers import Deployer, find_deployers, load_ignore_rules, plan_deployer
+from kagent_render.sources.builds.kustomize import BuildPlan, Planner
+from kagent_render.sources.files.checkout import Checkout, is_kustomization, parent_paths
+from kagent_render.sources.files.parsing import ParsedFile, is_unrelated_json, mentions_deployer, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 """The kinds of objects that the renderer needs only if an agent refers to them."""

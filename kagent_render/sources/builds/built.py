@@ -16,8 +16,8 @@ from kagent_render.common.formats.document import BuildOrigin, Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields
-from kagent_render.sources.checkout import Checkout, read_shared, resolve_path
-from kagent_render.sources.selectors import may_select
+from kagent_render.sources.builds.selectors import may_select
+from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.sources.checkout import CHART_FILE
-from kagent_render.sources.parsing import parse_values
+from kagent_render.sources.files.checkout import CHART_FILE
+from kagent_render.sources.files.parsing import parse_values
 
 _MAX_ARCHIVE_BYTES: Final = 32 * 1024**2
 _SWITCH: Final = re.compile(r"(?i)(.*\.)?(agents\.[\w-]+|[\w-]*(?<!k)agents?)(\.enabled?)?")

@@ -14,14 +14,14 @@ from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig, compile_filter
 from kagent_render.manifests.objects import PRIMARY_KINDS, find_config_map_names, is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.builder import Builder, as_skipped
-from kagent_render.sources.built import BuildError, build_diagnostic
-from kagent_render.sources.checkout import Checkout, is_within, parent_paths, resolve_path
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.helm import ChartBuild
-from kagent_render.sources.kustomize import BuildPlan
-from kagent_render.sources.parsing import ParsedFile, mentions_primary_group
-from kagent_render.sources.releases import check_releases, read_listed
+from kagent_render.sources.builds.builder import Builder, as_skipped
+from kagent_render.sources.builds.built import BuildError, build_diagnostic
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.helm import ChartBuild
+from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.releases import check_releases, read_listed
+from kagent_render.sources.files.checkout import Checkout, is_within, parent_paths, resolve_path
+from kagent_render.sources.files.parsing import ParsedFile, mentions_primary_group
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
 _PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
-from kagent_render.sources.references import (
+from kagent_render.sources.links.references import (
     ANY,
     Reference,
     is_agent,
@@ -26,7 +26,7 @@ from kagent_render.sources.references import (
     list_references,
     read_service_url,
 )
-from kagent_render.sources.routes import (
+from kagent_render.sources.links.routes import (
     MESH_ROOT,
     NamespacedName,
     Route,

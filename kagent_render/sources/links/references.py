@@ -23,7 +23,7 @@ from kagent_render.manifests.objects import (
     walk_fields,
 )
 from kagent_render.manifests.v0 import DEFAULT_MODEL, OLD_GROUP, format_pattern
-from kagent_render.sources.routes import (
+from kagent_render.sources.links.routes import (
     NamespacedName,
     find_addresses,
     list_programs,

@@ -22,6 +22,7 @@ from kagent_render.manifests.config import (
     CONTROLLER_TARGET,
     DEFAULT_OUTPUT,
     LOCK_ONLY_TARGETS,
+    SUBSTRATE_PLACEHOLDERS,
     V0_TARGET,
     EntryPoint,
     EntryPointConfig,
@@ -37,20 +38,19 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.manifests.v0 import (
+    NEW_GROUP,
     OLD_GROUP,
     OLD_VERSION,
 )
-from kagent_render.migrate.fields import NEW_GROUP
-from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
-from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.roots import Root, open_directory
-from kagent_render.sources.checkout import CHART_FILE, is_within, parent_paths
-from kagent_render.sources.deployers import list_resources
+from kagent_render.sources.builds.deployers import list_resources
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.discovery import Sources, discover_sources
-from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.parsing import mentions_agent, mentions_deployer
+from kagent_render.sources.files.checkout import CHART_FILE, is_within, parent_paths
+from kagent_render.sources.files.parsing import mentions_agent, mentions_deployer
+from kagent_render.sources.files.rewrite import format_document
 
 _DEFAULT_NAMESPACE: Final = "kagent"
 _ZEROS: Final = "0" * 64

@@ -20,9 +20,9 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
 from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.sources.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
-from kagent_render.sources.deployers import list_source_fields
-from kagent_render.sources.parsing import mentions_agent
+from kagent_render.sources.builds.deployers import list_source_fields
+from kagent_render.sources.files.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
+from kagent_render.sources.files.parsing import mentions_agent
 
 FindObjects = Callable[[str, str | None, str], Sequence[Document]]
 """Returns the copies of the object with a kind, namespace and name, starting with the most likely one."""

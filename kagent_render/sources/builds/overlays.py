@@ -19,7 +19,7 @@ from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidEr
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, walk_strings
-from kagent_render.sources.checkout import is_kustomization, is_within
+from kagent_render.sources.files.checkout import is_kustomization, is_within
 
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
 _INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *_INCLUDE_FIELDS))

@@ -1,0 +1,1 @@
+"""Build manifests as kustomize, Helm, Flux and Argo CD do."""

@@ -1,0 +1,1 @@
+"""Read, parse and edit the files of a repository."""

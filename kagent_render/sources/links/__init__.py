@@ -1,0 +1,1 @@
+"""Link Kubernetes objects by their references and by the requests that they pass on."""
