@@ -16,6 +16,7 @@ from uuid import uuid4
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
 from google.protobuf import json_format
+from google.protobuf.message import DecodeError
 from google.protobuf.message import Message as ProtobufMessage
 
 from kagent_apply.backends.container import read_container
@@ -411,6 +412,13 @@ def validate_message(message: Message, instance_id: str = "") -> None:
         raise ConversationError(Reason.UNSUPPORTED_CONTENT, problem, "send only text parts")
     if not any(part.text.strip() for part in message.parts):
         raise _invalid("the message is empty", "send some text")
+    # protobuf writes values that it cannot read back. One such stored event would break every task list.
+    try:
+        event = StreamResponse(task=Task(history=[message]))
+        json_format.MessageToDict(StreamResponse.FromString(event.SerializeToString()))
+    except (DecodeError, json_format.Error, ValueError):
+        problem = "the message's metadata contains NaN or infinity, or is nested too deeply"
+        raise _invalid(problem, "send such values as strings") from None
 
 
 def _was_sent(answer: Message, task: Task) -> bool:

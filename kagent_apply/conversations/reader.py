@@ -26,7 +26,7 @@ from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
 from kagent_apply.conversations.log import Appender, EventLog, build_task
 from kagent_apply.instances.lease import LeaseLostError
-from kagent_apply.model.errors import DriverError, DriverUnavailableError, Reason
+from kagent_apply.model.errors import DriverError, DriverUnavailableError, PoolFullError, Reason
 from kagent_apply.model.instance import Instance, new_share_token
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
@@ -179,7 +179,7 @@ class TaskReader:
     async def _run(self) -> None:
         try:
             try:
-                final = await self._read_with_retries()
+                final = self._stopped() if self._stop is Stop.RESTORED else await self._read_with_retries()
             except (StoreError, LeaseLostError):
                 raise
             except Exception:
@@ -216,13 +216,11 @@ class TaskReader:
 
         Return the event that ends or pauses the task, which the caller must store.
         """
-        if self._stop is Stop.RESTORED:
-            return self._stopped()
         await self._prepare()
         backoff, give_up_at = Backoff(0.05, 2.0), None
         while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
             self._responded = False
-            failure = _OUT_OF_ORDER
+            failure, keeps_waiting = _OUT_OF_ORDER, False
             try:
                 if final := await self._attach():
                     return final
@@ -234,6 +232,8 @@ class TaskReader:
                     return self._failed(failure)
                 # The failed call may have reverted the actor.
                 self._may_send, self._reverted = not self._dispatched, True
+                # A refused message can be sent again, but giving up on an answer would lose the paused turn.
+                keeps_waiting = isinstance(error, PoolFullError) and len(self._history) > 1
             except AioRpcError as error:
                 # The error's text is omitted because it may contain internal addresses.
                 message = f"the call to the agent failed with {error.code().name}"
@@ -246,7 +246,9 @@ class TaskReader:
                 if await self._restart_if_silent():
                     give_up_at = None
             give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
-            if time.monotonic() >= give_up_at:
+            if keeps_waiting:
+                give_up_at = None
+            elif time.monotonic() >= give_up_at:
                 return self._give_up(failure)
             await self._delay_retry(backoff.next_delay())
         return self._stopped()

@@ -193,17 +193,17 @@ class A2AHandlers:
     async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
         """Return the A2A agent card of an agent or instance, which describes it and how to reach it."""
         address, revisions = _read_address(call, request.tenant), call.dependencies.revisions
-        host = ",".join(call.incoming.header_values("host"))
+        origin = self.endpoint.read_origin(call.incoming)
         if isinstance(address, InstanceName):
             instance = await self.access.authorize(call, address, Verb.GET)
             return self.endpoint.card(
-                await self.conversations.card(instance), instance.agent, instance.id, host
+                await self.conversations.card(instance), instance.agent, instance.id, origin
             )
         await _authorize_agent(call, address, Verb.GET)
         revision = revisions.serving(_find_agent(revisions, address))
         if isinstance(revision, NotServed):
             raise from_not_served(revision)
-        return self.endpoint.card(read_card(revision), revision.agent, host=host)
+        return self.endpoint.card(read_card(revision), revision.agent, origin=origin)
 
     async def _submit(self, request: a2a.SendMessageRequest, call: RpcContext) -> tuple[Instance, a2a.Task]:
         _check_history_length(request.configuration.history_length)

@@ -42,6 +42,12 @@ _SHARE_POLL_SECONDS: Final = 1.0
 _RECHECK_SECONDS: Final = 10.0
 """How often a running request's credentials and permission are checked again."""
 
+_UNKNOWN_CONTEXT: Final = RpcFailure(
+    "NOT_FOUND",
+    Reason.INSTANCE_NOT_FOUND,
+    "you have no conversation with this context ID",
+    "omit the context ID to start one; the server chooses its ID",
+)
 _INVALID_SHARE: Final = RpcFailure(
     "PERMISSION_DENIED",
     Reason.SHARE_NOT_FOUND,
@@ -86,7 +92,7 @@ class ConversationAccess:
                 raise invalid_argument(violations)
             found = await self.find_conversation(call, name, verb, context_id, task_id)
             if found is None:
-                raise instance_not_found() if context_id else task_not_found()
+                raise RpcError(_UNKNOWN_CONTEXT) if context_id else task_not_found()
             name = found
         caller = call.authorize(verb, name.namespace, name.id)
         if tokens := call.incoming.header_values(SHARE_HEADER):

@@ -10,6 +10,7 @@ from typing import Final
 from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
 
 from kagent_apply.model.instance import AgentName
+from kagent_apply.server.rpc import Incoming
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
 from kagent_runtime import approvals, usage
@@ -34,11 +35,13 @@ class PublicEndpoint:
     grpc_port: int
     http_url: str
 
-    def card(self, rendered: AgentCard, agent: AgentName, instance_id: str = "", host: str = "") -> AgentCard:
+    def card(
+        self, rendered: AgentCard, agent: AgentName, instance_id: str = "", origin: str = ""
+    ) -> AgentCard:
         """Return a copy of a rendered A2A agent card that directs clients to an agent, or its instance.
 
         The card's addresses, capabilities and authentication schemes are replaced with the server's.
-        `host` is the Host header of the request for the card, if that came over HTTP.
+        `origin` is the result of `read_origin` for the request that asks for the card.
         """
         card = AgentCard()
         card.CopyFrom(rendered)
@@ -57,24 +60,34 @@ class PublicEndpoint:
         )
         card.capabilities.extensions.add(uri=approvals.EXTENSION, description="Approval of tool calls.")
         card.capabilities.extensions.add(uri=usage.EXTENSION, description="Token usage of each task.")
-        self._add_interfaces(card, f"{agent.namespace}/{instance_id or agent.agent_template}", host)
+        self._add_interfaces(card, f"{agent.namespace}/{instance_id or agent.agent_template}", origin)
         self._add_security(card)
         return card
 
-    def _find_http_base(self, host: str) -> str:
+    def read_origin(self, request: Incoming) -> str:
+        """Return the `SCHEME://HOST` by which an HTTP client reached the server, or "" if that is unknown."""
+        host = ",".join(request.header_values("host"))
+        if not _HOST.fullmatch(host):
+            return ""
+        # Behind a proxy that terminates TLS, an `http` URL would make the client send its token unencrypted.
+        if ",".join(request.header_values("x-forwarded-proto")).startswith("https"):
+            return f"https://{host}"
+        return f"{self.http_url.partition(':')[0]}://{host}"
+
+    def _find_http_base(self, origin: str) -> str:
         settings = self.settings
         if settings.advertise_http:
             return settings.advertise_http.rstrip("/")
         # The client may know us as `localhost` or by a forwarded port, and may refuse any other origin.
-        if _HOST.fullmatch(host):
-            return f"{self.http_url.partition(':')[0]}://{host}"
+        if origin:
+            return origin
         # A server for remote clients must not send them to an HTTP port that is only on loopback.
         hidden = is_loopback_address(settings.http_listen) and not is_loopback_address(settings.listen)
         return "" if hidden else _replace_wildcard(self.http_url)
 
-    def _add_interfaces(self, card: AgentCard, tenant: str, host: str) -> None:
+    def _add_interfaces(self, card: AgentCard, tenant: str, origin: str) -> None:
         settings, add = self.settings, card.supported_interfaces.add
-        if base := self._find_http_base(host):
+        if base := self._find_http_base(origin):
             for binding, version in _HTTP_INTERFACES:
                 add(url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=version)
         bound = f"{settings.listen.rpartition(':')[0]}:{self.grpc_port}"

@@ -230,7 +230,7 @@ INSTANCE: Final = Table(
 
 `held_until` is when the operation's lease expires or was released.
 
-`active_at` helps to find idle actors: every running actor has been used at or after this time. It is null if
+An instance is idle since `active_at` or the end of its last turn, whichever is later. `active_at` is null if
 no actor is running. `suspending_until` is when a replica's lease for suspending idle actors expires.
 """
 

@@ -145,6 +145,23 @@ def test_unanswered_approvals_lock_nobody_out(pool: Pool) -> None:
     assert len(pool.assistant.calls) == 4
 
 
+@pytest.mark.usefixtures("impatient")
+def test_answer_waits_for_a_worker_until_it_is_canceled(pool: Pool) -> None:
+    pool.control.workers, caller = 1, pool.replica(idle_timeout=0)
+    kept, canceled = (caller.call("SendMessage", message=message("delete"))["task"] for _ in range(2))
+    send(caller, "hold", state="WORKING")
+    wait_for(lambda: bool(pool.assistant.held))
+    for task in kept, canceled:
+        send(caller, "approve", task["contextId"], state="WORKING")
+    assert caller.reason("SendMessage", message=message("hello")) == "NOT_DELIVERED"
+    assert caller.call("CancelTask", id=canceled["id"])["status"]["state"] == "TASK_STATE_CANCELED"
+
+    pool.assistant.release.set()
+    wait_for(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
+    assert caller.call("GetTask", id=kept["id"])["status"]["state"] == "TASK_STATE_COMPLETED"
+    assert len(pool.assistant.calls) == 1
+
+
 def test_instance_that_cannot_be_paused_is_passed_over(pool: Pool) -> None:
     pool.control.workers, caller = 2, pool.replica(idle_timeout=0)
     stuck, _ = send(caller, "a"), send(caller, "b")

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
+from uuid import uuid4
 
 import pytest
 
@@ -42,6 +43,33 @@ def test_card_has_only_the_origin_that_the_client_used(ann: Caller, path: str, h
     assert urls == {f"http://{host}/agents/agent-team/assistant"}
 
 
+@pytest.mark.parametrize(
+    ("forwarded", "scheme"), [("https", "https"), ("https, http", "https"), ("ftp", "http")]
+)
+def test_card_keeps_https_behind_a_proxy(ann: Caller, forwarded: str, scheme: str) -> None:
+    headers = {"host": "example.com", "x-forwarded-proto": forwarded, "x-forwarded-host": "evil.example"}
+    card = HTTP.get(ann.url, headers={**ann.headers, **headers}).json()
+    assert card["url"] == f"{scheme}://example.com/agents/agent-team/assistant"
+
+
+@pytest.mark.parametrize("value", ["NaN", "1e999", '{"a":' * 40 + "1" + "}" * 40], ids=["nan", "inf", "deep"])
+@pytest.mark.parametrize(("method", "role"), [("SendMessage", "ROLE_USER"), ("message/send", "user")])
+def test_unreadable_metadata_is_not_stored(ann: Caller, method: str, role: str, value: str) -> None:
+    before = ann.call("ListTasks")
+    sent = message("hello") | {"role": role, "metadata": {"score": json.loads(value)}}
+    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": {"message": sent}})
+    response = HTTP.post(ann.url, content=body, headers={**ann.headers, "content-type": "application/json"})
+    assert error_reason(response.json()) == "INVALID_REQUEST"
+    assert ann.call("ListTasks") == before
+
+
+def test_client_that_chooses_a_context_id_is_told_to_omit_it(ann: Caller) -> None:
+    body = {"message": message("hello") | {"contextId": str(uuid4())}}
+    response = HTTP.post(f"{ann.url}/message:send", json=body, headers=ann.headers)
+    assert error_reason(response.json()) == "INSTANCE_NOT_FOUND"
+    assert "omit the context ID" in response.text
+
+
 def whole_reply(events: list[Any]) -> str:
     update = events[-2]["artifactUpdate"]
     assert (update["lastChunk"], update.get("append")) == (True, None)
@@ -70,7 +98,7 @@ def test_context_id_answers_only_clearly_and_only_once(ann: Caller) -> None:
         return ann.call("SendMessage", message=sent | {"contextId": first["contextId"]})["task"]
 
     first = ann.call("SendMessage", message=message("delete"))["task"]
-    for text in "yes", "do not approve", "What is the time?":
+    for text in "yes", "do not approve", "approve?", "approve\ndeny", "What is the time?":
         assert "approved nothing" in str(send(message(text))["status"])
     assert ann.call("GetTask", id=first["id"]) == first
 
