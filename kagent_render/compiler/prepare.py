@@ -33,7 +33,7 @@ from kagent_render.compiler.env import Provenance
 from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedIndex, digest_specs
 from kagent_render.compiler.mistakes import find_mistakes
 from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.preview import replace_stock_runtimes, use_localhost
+from kagent_render.compiler.preview import add_installed_objects, replace_stock_runtimes, use_localhost
 from kagent_render.compiler.providers import Provider
 from kagent_render.compiler.records import RecordSet, check_records_used
 from kagent_render.compiler.resolve import Resolution, ResolvedTemplate, resolve_root, resolve_template
@@ -189,7 +189,8 @@ def prepare(
         diagnostics = [diagnostic for diagnostic in diagnostics if not _is_about_v0_support(diagnostic)]
     if config.replaces_runtimes:
         decoded, omitted = add_templates(decoded, v0_agents)
-        diagnostics, v0_agents = [*diagnostics, *omitted], ()
+        decoded, assumed = add_installed_objects(decoded)
+        diagnostics, v0_agents = [*diagnostics, *omitted, *assumed], ()
     if config.preview:
         decoded, renamed = use_localhost(decoded)
         diagnostics += renamed

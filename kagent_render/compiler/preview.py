@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final, cast
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.providers import provider_block
+from kagent_render.compiler.stand_ins import add_stand_ins, find_references
 from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.compiler.v0.agents import decode_as
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import AgentTemplate, ManifestObject, Variant
+from kagent_render.manifests.external import CHART_MODEL, CHART_OBJECTS, is_stand_in, report_missing
+from kagent_render.manifests.hub import AgentTemplate, ManifestObject, ModelConfig, Variant
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
 
@@ -63,6 +66,45 @@ def use_localhost(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]
             url = rewrite(server.url, server, "url")
             servers[key] = replace(server, url=url, spec={**server.spec, "url": url})
     return replace(inventory, model_configs=models, mcp_servers=servers), warnings
+
+
+def add_installed_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Stand in for the Harnesses and the ModelConfig that kagent's installer creates, and warn about each.
+
+    Any other missing name may be a typing mistake, so it stays an error.
+    """
+    harnesses, models, warnings = dict(inventory.harnesses), dict(inventory.model_configs), []
+    completed, _ = add_stand_ins(inventory)
+    tables: dict[str, Mapping[Any, Any]] = {
+        "Harness": completed.harnesses,
+        "ModelConfig": completed.model_configs,
+    }
+    for referrer, field, kind, name in find_references(inventory):
+        key = (referrer.namespace, name)
+        found = tables.get(kind, {}).get(key)
+        if not found or not is_stand_in(found.document) or name not in CHART_OBJECTS[kind]:
+            continue
+        if kind == "Harness":
+            harnesses[key] = replace(found, worker_pool="local", snapshot_location="s3://local/")
+            reason, detail = Reason.HARNESS_NOT_FOUND, "default settings"
+        else:
+            spec = _choose_model(completed, referrer.namespace)
+            models[key] = cast("ModelConfig", decode_as(referrer.document, kind, *key, spec))
+            reason = Reason.MODEL_CONFIG_NOT_FOUND
+            detail = f"`--model` and `--base-url`, or else `{spec['model']}`"
+        missing = report_missing(referrer.document, reason, ("spec", *field), kind, name)
+        message = f"kagent installs {kind} `{name}`; this run uses a stand-in with {detail}"
+        warnings.append(replace(missing, message=message, severity=Severity.WARNING))
+    return replace(inventory, harnesses=harnesses, model_configs=models), warnings
+
+
+def _choose_model(inventory: ObjectIndex, namespace: str) -> Mapping[str, Any]:
+    """Return a default ModelConfig's spec. Claude Code and Codex each support only one API."""
+    variants = {harness.variant for harness in inventory.harnesses.values() if harness.namespace == namespace}
+    if variants == {Variant.CLAUDE}:
+        key = {"apiKeySecret": "kagent-anthropic", "apiKeySecretKey": "ANTHROPIC_API_KEY"}
+        return {"provider": "Anthropic", "model": "claude-haiku-4-5", **key}
+    return {**CHART_MODEL, "openAI": {"apiFormat": "responses"}} if Variant.CODEX in variants else CHART_MODEL
 
 
 def replace_stock_runtimes(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:

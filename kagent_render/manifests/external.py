@@ -21,7 +21,7 @@ EXTERNAL_DIRECTORY: Final = ".kagent/external"
 STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
 """The `Document.path` given to a placeholder for a referenced object that has no manifest anywhere."""
 
-_CHART_OBJECTS: Final = {
+CHART_OBJECTS: Final = {
     "ModelConfig": ("default-model-config",),
     "RemoteMCPServer": ("kagent-tool-server", "kagent-api", "kagent-grafana-mcp"),
     "ConfigMap": ("kagent-builtin-prompts",),
@@ -34,6 +34,13 @@ _CHART_OBJECTS: Final = {
     ),
 }
 """The names, by kind, of the objects that kagent's Helm chart installs in a release named `kagent`."""
+
+CHART_MODEL: Final = {
+    "model": "gpt-4.1-mini",
+    "apiKeySecret": "kagent-openai",
+    "apiKeySecretKey": "OPENAI_API_KEY",
+}
+"""The spec of the ModelConfig that kagent's chart installs by default, as of 0.10."""
 
 
 def is_external(document: Document) -> bool:
@@ -73,7 +80,7 @@ def report_missing(
     home, _, name = name.rpartition("/")
     namespace = home or namespace or referrer.ref.namespace or ""
     message = f"no {kind} `{name}` in namespace `{namespace}`"
-    if name in _CHART_OBJECTS.get(kind, ()):
+    if name in CHART_OBJECTS.get(kind, ()):
         message += "; kagent's Helm chart installs an object with this name"
         # A cluster can serve the same kind in both `kagent.dev` and `api.kagent.dev`.
         resource = kind.lower() + ("" if kind in ("ConfigMap", "Service") else f".{referrer.ref.group}")
@@ -98,7 +105,7 @@ def tolerate_missing(error: Diagnostic, kind: str, name: str) -> Diagnostic:
 
     Using the objects of kagent's chart is normal, so that is only a note, and a hook stays silent.
     """
-    severity = Severity.INFO if name.rpartition("/")[2] in _CHART_OBJECTS.get(kind, ()) else Severity.WARNING
+    severity = Severity.INFO if name.rpartition("/")[2] in CHART_OBJECTS.get(kind, ()) else Severity.WARNING
     message = f"{error.message}; the lock records only the object's name, not its contents"
     return replace(error, message=message, severity=severity)
 

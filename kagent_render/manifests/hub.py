@@ -510,9 +510,6 @@ class GoogleChat:
     """The Google Chat settings of a PlatformAgent."""
 
     enabled: bool = False
-    project: str = ""
-    subscription: str = ""
-    allowed_users: tuple[str, ...] = ()
     mode: str = ""
 
 
@@ -521,7 +518,6 @@ class Slack:
     """The Slack settings of a PlatformAgent."""
 
     enabled: bool = False
-    allowed_users: tuple[str, ...] = ()
 
 
 @value_class

@@ -282,20 +282,13 @@ def _convert_google_chat(integration: Integration | None) -> hub.GoogleChat | No
     if integration is None or integration.google_chat is None:
         return None
     chat = integration.google_chat
-    return hub.GoogleChat(
-        enabled=bool(chat.enabled),
-        project=chat.project_id or "",
-        subscription=chat.subscription_name or "",
-        allowed_users=tuple(chat.allowed_users or ()),
-        mode=chat.mode or "",
-    )
+    return hub.GoogleChat(bool(chat.enabled), chat.mode or "")
 
 
 def _convert_slack(integration: Integration | None) -> hub.Slack | None:
     if integration is None or integration.slack is None:
         return None
-    slack = integration.slack
-    return hub.Slack(bool(slack.enabled), tuple(slack.allowed_users or ()))
+    return hub.Slack(bool(integration.slack.enabled))
 
 
 def _count_replicas(deployment: Deployment) -> int:

@@ -115,7 +115,7 @@ def test_text_output(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     lines = run("render", "--offline", cwd=platform).err.splitlines()
     assert lines[-1].startswith("✓ 2 platform agents prepared, wrote 3 files")
-    assert [line.split()[1] for line in lines[:-1] if line[0] in "├└"] == [
+    assert [line.split()[1] for line in lines[:-1] if line.startswith(("├", "└"))] == [
         "probe",
         "investigator",
         "stockout",

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.compiler.agentplugin.compile import compile_agent
+from kagent_render.compiler.agentplugin.configmap import config_map_data
 from kagent_render.manifests.decoding import decode_documents
 from tests.compiler.agentplugin.kustomized import by_identity
 from tests.golden import both_targets
@@ -126,4 +126,5 @@ def test_example_config_map_matches_an_agent_without_plugins() -> None:
     (agent,) = decode_documents(documents(text))[0].platform_agents.values()
     shown = manifest("gateway", "configmap.yaml")["data"]
     assert shown.pop("leader_elect.py").startswith("#")
-    assert shown == compile_agent(agent, [], "1.35", {}).data
+    del shown["managed.env"]
+    assert shown == config_map_data(agent, [])

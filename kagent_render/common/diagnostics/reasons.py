@@ -77,6 +77,7 @@ class Reason(StrEnum):
     PLUGIN_CONFIG_INVALID = "PluginConfigInvalid"
     PLUGIN_CONFIG_DROPPED = "PluginConfigDropped"
     PLUGIN_CONFIG_ERASES = "PluginConfigErases"
+    OPERATOR_CONFIG_REPLACED = "OperatorConfigReplaced"
     PLUGIN_CONFIG_UNMERGEABLE = "PluginConfigUnmergeable"
     PLUGIN_CONFLICT = "PluginConflict"
     PLUGIN_DEPENDENCY_MISSING = "PluginDependencyMissing"

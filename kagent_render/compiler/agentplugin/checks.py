@@ -9,10 +9,11 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
-from kagent_render.compiler.agentplugin.configmap import CONFIG_HASH_ANNOTATION
+from kagent_render.compiler.agentplugin.configmap import CONFIG_HASH_ANNOTATION, config_map_data
 from kagent_render.compiler.agentplugin.environment import check_environment
 from kagent_render.compiler.agentplugin.model import (
     PLATFORM_PROFILE,
+    UPSTREAM,
     CompiledAgent,
     HermesManifest,
     PluginImage,
@@ -47,6 +48,19 @@ def check_agent(
     yield from _check_mounts(compiled)
     yield from _check_config_hash(compiled)
     yield from _check_size(compiled)
+
+
+def check_replaced_entries(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    """Warn if the Component replaces ConfigMap entries in which the operator has settings of its own."""
+    if keys := sorted(compiled.data.keys() & config_map_data(compiled.agent, ()).keys()):
+        yield compiled.agent.document.diagnostic(
+            Reason.OPERATOR_CONFIG_REPLACED,
+            ("metadata", "name"),
+            f"the plugins' Component replaces `{'` and `'.join(keys)}` with what {UPSTREAM} would write",
+            hint="compare it with your ConfigMap before you apply it; a newer operator's settings,"
+            " such as the shell's sandbox, would be erased",
+            severity=Severity.WARNING,
+        )
 
 
 def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnostic]:

@@ -19,11 +19,11 @@ from kagent_render.common.diagnostics.model import (
     escalate_warnings,
 )
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.agentplugin.checks import check_agent, check_images
+from kagent_render.compiler.agentplugin.checks import check_agent, check_images, check_replaced_entries
 from kagent_render.compiler.agentplugin.config import check_configs, read_config
 from kagent_render.compiler.agentplugin.configmap import (
+    changed_entries,
     config_hash,
-    config_map_data,
     operator_config,
     operator_overlay,
 )
@@ -101,6 +101,7 @@ def compile_platform_agents(
     resolved = resolve(sorted(required))
     outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
     diagnostics: list[Diagnostic] = []
+    unavoidable: list[Diagnostic] = []  # No edit removes these warnings, so `strict` leaves them alone.
     for agent in agents:
         ref = _agent_ref(agent)
         if errors := tuple(_check_resolved(agent, by_agent[ref], resolved)):
@@ -112,6 +113,7 @@ def compile_platform_agents(
         compiled = compile_agent(agent, by_agent[ref], kube_version, images, init_containers=init_containers)
         outcomes.append(AgentOutcome(ref, compiled))
         diagnostics += check_agent(compiled, images)
+        unavoidable += check_replaced_entries(compiled)
         diagnostics += _check_plugins(compiled, resolved, inventory.secrets)
 
     # A plugin is not an orphan if its agent may be in a file that could not be read.
@@ -122,7 +124,10 @@ def compile_platform_agents(
     orphaned = () if incomplete else find_orphans(plugins, existing)
     return PlatformAgents(
         tuple(sorted(outcomes, key=lambda outcome: outcome.ref)),
-        tuple(escalate_warnings([*report_orphans(orphaned, existing), *diagnostics], strict=strict)),
+        (
+            *escalate_warnings([*report_orphans(orphaned, existing), *diagnostics], strict=strict),
+            *unavoidable,
+        ),
         orphan_statuses(orphaned),
     )
 
@@ -264,7 +269,7 @@ def compile_agent(
     rendered = _pullable_plugins(admitted, images) if uses_images else admitted
     configured = tuple((plugin, read_config(plugin.config)) for plugin in rendered)
     configs = {plugin.name: config for plugin, config in configured}
-    data = config_map_data(agent, configured)
+    data = changed_entries(agent, configured)
     return CompiledAgent(
         agent=agent,
         selected=selected,

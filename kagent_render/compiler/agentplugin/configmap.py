@@ -1,7 +1,7 @@
 """Build the data of a PlatformAgent's ConfigMap as the kube-agents operator does.
 
-A profile is one of several named agent configurations in the same pod. `managed-config.yaml` and
-`managed.env` apply to all of them. Each profile can also have an overlay: a YAML file that the pod merges
+A profile is one of several named agent configurations in the same pod. `managed-config.yaml`
+applies to all of them. Each profile can also have an overlay: a YAML file that the pod merges
 over that profile's configuration from the container image.
 """
 
@@ -22,7 +22,7 @@ from kagent_render.compiler.agentplugin.model import (
     PluginConfig,
     overlay_key,
 )
-from kagent_render.manifests.hub import KUBEAGENTS_GROUP, GoogleChat, PlatformAgent, ProfileLimits, Slack
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP, GoogleChat, PlatformAgent, ProfileLimits
 
 CONFIG_HASH_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/config-hash"
 """The pod annotation that triggers a restart when the configuration changes."""
@@ -33,11 +33,6 @@ MANAGED_CONFIG_KEY: Final = "managed-config.yaml"
 
 _MODEL: Final = "model-default"
 _TYPING_STATUS: Final = "Kage is thinking…"
-
-MANAGED_ENV_KEY: Final = "managed.env"
-
-_RELAY_URL: Final = "http://127.0.0.1:8765"
-"""The address of the credential proxy in the agent's pod."""
 
 _SPECIALIST_MEMORY: Final = frozenset({"kube_agents_memory", "hindsight"})
 """The `memory.provider` values that do not keep separate memories for each user."""
@@ -55,17 +50,19 @@ _DISPATCH_INTERVAL: Final = 5  # seconds
 _MAX_IN_PROGRESS: Final = 2
 
 
+def changed_entries(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, str]:
+    """Return the ConfigMap entries that the plugins add or change, sorted by key.
+
+    A patch replaces a whole entry, and newer operators keep more in theirs, such as the shell's sandbox.
+    """
+    return dict(sorted(config_map_data(agent, plugins).items() - config_map_data(agent, ()).items()))
+
+
 def config_map_data(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, str]:
-    """Return the ConfigMap's data, sorted by key. The operator's `leader_elect.py` is not included."""
-    texts = {key: marshal_yaml(value) for key, value in config_map_values(agent, plugins).items()}
-    texts[MANAGED_ENV_KEY] = managed_env(agent)
-    return dict(sorted(texts.items()))
-
-
-def config_map_values(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, dict[str, Any]]:
-    """Return the ConfigMap's YAML entries as plain data, before serialization."""
+    """Return the ConfigMap's YAML entries, sorted by key. Plugins cannot change its other entries."""
     managed = managed_config(agent, (config for _, config in plugins))
-    return {**build_overlays(agent, plugins), MANAGED_CONFIG_KEY: managed}
+    values = {**build_overlays(agent, plugins), MANAGED_CONFIG_KEY: managed}
+    return {key: marshal_yaml(values[key]) for key in sorted(values)}
 
 
 def config_hash(data: Mapping[str, str]) -> str:
@@ -115,41 +112,6 @@ def _verbosity(chat: GoogleChat) -> Mapping[str, Any]:
         "long_running_notifications": True,
         "busy_ack_detail": debug,
     }
-
-
-def managed_env(agent: PlatformAgent) -> str:
-    """Return the ConfigMap entry `managed.env`, which is empty unless Slack or Google Chat is enabled."""
-    return "".join(f"{name}={value}\n" for name, value in managed_variables(agent))
-
-
-def managed_variables(agent: PlatformAgent) -> list[tuple[str, str]]:
-    """Return the (name, value) entries of `managed.env`, in the kube-agents operator's order."""
-    variables: list[tuple[str, str]] = []
-    if agent.google_chat is not None and agent.google_chat.enabled:
-        variables += _google_chat_variables(agent.google_chat)
-    if agent.slack is not None and agent.slack.enabled:
-        variables += _slack_variables(agent.slack)
-    if variables:
-        variables += [("GATEWAY_ALLOWED_USERS", ""), ("GATEWAY_ALLOW_ALL_USERS", "false")]
-    return variables
-
-
-def _google_chat_variables(chat: GoogleChat) -> Iterator[tuple[str, str]]:
-    yield "GOOGLE_CHAT_RELAY_URL", _RELAY_URL
-    yield "GOOGLE_CHAT_PROJECT_ID", chat.project
-    yield "GOOGLE_CHAT_SUBSCRIPTION_NAME", f"projects/{chat.project}/subscriptions/{chat.subscription}"
-    yield "GOOGLE_CHAT_ALLOWED_USERS", ",".join(chat.allowed_users)
-    yield "GOOGLE_CHAT_ALLOW_ALL_USERS", _allow_all_users(chat.allowed_users)
-
-
-def _slack_variables(slack: Slack) -> Iterator[tuple[str, str]]:
-    yield "SLACK_RELAY_URL", _RELAY_URL
-    yield "SLACK_ALLOWED_USERS", ",".join(slack.allowed_users)
-    yield "SLACK_ALLOW_ALL_USERS", _allow_all_users(slack.allowed_users)
-
-
-def _allow_all_users(allowed: Sequence[str]) -> str:
-    return "true" if tuple(allowed) in ((), ("",)) else "false"
 
 
 def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) -> dict[str, Any]:

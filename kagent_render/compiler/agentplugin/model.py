@@ -169,7 +169,7 @@ class CompiledAgent:
     Attributes:
         selected: All plugins that reference the agent, sorted by name.
         rendered: The plugins in `selected` that appear in the output.
-        data: The data of the agent's ConfigMap.
+        data: The entries of the agent's ConfigMap that the plugins add or change.
         config_hash: The hash of `data`, used as a pod annotation.
         images: The rendered plugins' images, keyed by reference.
         pull_failures: The images that could not be pulled, keyed by reference.

@@ -14,7 +14,7 @@ from kagent_render.compiler.stand_ins import create_unknown_server
 from kagent_render.compiler.v0.agents import decode_as
 from kagent_render.compiler.v0.model import Member, Use, V0Agent
 from kagent_render.manifests import v0
-from kagent_render.manifests.external import STAND_IN_PATH
+from kagent_render.manifests.external import CHART_MODEL, STAND_IN_PATH
 from kagent_render.manifests.hub import (
     KAGENT_V1,
     AgentBinding,
@@ -31,12 +31,6 @@ from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import get_list
 
 _HARNESS: Final = "local"
-_CHART_MODEL: Final = {
-    "model": "gpt-4.1-mini",
-    "apiKeySecret": "kagent-openai",
-    "apiKeySecretKey": "OPENAI_API_KEY",
-}
-"""The spec of the ModelConfig that kagent's chart installs by default."""
 
 
 def add_templates(inventory: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[ObjectIndex, list[Diagnostic]]:
@@ -133,13 +127,13 @@ class _Builder:
     def add_template(self, agent: Document, member: Member, tools: list[McpBinding | AgentBinding]) -> None:
         """Add an agent's template and model."""
         use = next(use for use in member.uses if use.kind == "ModelConfig" and len(use.field) <= 3)
-        spec = use.definitions[0].value.get("spec") if use.definitions else _CHART_MODEL
+        spec = use.definitions[0].value.get("spec") if use.definitions else CHART_MODEL
         namespace, name = agent.ref.namespace or "", use.name.rpartition("/")[2]
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
             self.model_configs[namespace, name] = model
         if not use.definitions:
             self.warn(
-                agent, use.field, f"ModelConfig `{name}`, and assumes OpenAI's `{_CHART_MODEL['model']}`"
+                agent, use.field, f"ModelConfig `{name}`, and assumes OpenAI's `{CHART_MODEL['model']}`"
             )
         for field in (
             ("spec", "skills"),

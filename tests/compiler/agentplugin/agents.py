@@ -8,6 +8,7 @@ import yaml
 
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.agentplugin.compile import compile_agent
+from kagent_render.compiler.agentplugin.configmap import config_map_data
 from kagent_render.compiler.agentplugin.model import CompiledAgent, PluginImage, PullFailure
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, PluginEnvVar
 from tests.sample_manifests import documents
@@ -54,14 +55,19 @@ def compile_plugins(
     return compile_agent(of or agent(), plugins, kube_version, images or {})
 
 
+def entries(result: CompiledAgent) -> dict[str, str]:
+    """Return the operator's ConfigMap entries with the patch applied."""
+    return dict(sorted({**config_map_data(result.agent, ()), **result.data}.items()))
+
+
 def overlay(result: CompiledAgent, profile: str) -> Any:
     """Return a profile's parsed overlay, or None if it has none."""
-    text = result.data.get(f"profile-{profile}.overlay.yaml")
+    text = entries(result).get(f"profile-{profile}.overlay.yaml")
     return None if text is None else yaml.safe_load(text)
 
 
 def managed(result: CompiledAgent) -> Any:
-    return yaml.safe_load(result.data["managed-config.yaml"])
+    return yaml.safe_load(entries(result)["managed-config.yaml"])
 
 
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:

@@ -6,17 +6,24 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_render.compiler.agentplugin.checks import check_replaced_entries
 from kagent_render.compiler.agentplugin.configmap import (
     build_overlays,
     config_hash,
-    managed_env,
     operator_config,
 )
-from kagent_render.compiler.agentplugin.model import PluginConfig, overlay_key
+from kagent_render.compiler.agentplugin.model import UPSTREAM, PluginConfig, overlay_key
 from kagent_render.manifests.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
-from tests.compiler.agentplugin.agents import agent, compile_plugins, managed, overlay, plugin, variables
+from tests.compiler.agentplugin.agents import (
+    agent,
+    compile_plugins,
+    entries,
+    managed,
+    overlay,
+    plugin,
+)
 
-PLATFORM_KEYS = ["managed-config.yaml", "managed.env", "profile-platform.overlay.yaml"]
+PLATFORM_KEYS = ["managed-config.yaml", "profile-platform.overlay.yaml"]
 FRONT_DOOR_TOOLSETS = ["hermes-cli", "mcp-platform_control", "mcp-developer_knowledge", "mcp-gke", "memory"]
 FRONT_DOOR_PLUGINS = ["session_store", "session_otel_bridge", "legacy_slash_commands"]
 
@@ -42,7 +49,7 @@ platform_toolsets:
 
 def test_operator_defaults_without_plugins() -> None:
     result = compile_plugins()
-    assert list(result.data) == PLATFORM_KEYS
+    assert list(entries(result)) == PLATFORM_KEYS
     assert managed(result) == {
         "approvals": {"cron_mode": "approve"},
         "display": {},
@@ -59,7 +66,7 @@ def test_operator_defaults_without_plugins() -> None:
             "slack": {"enabled": False, "extra": {"rich_blocks": True}},
         },
     }
-    assert result.data["managed.env"] == ""
+    assert not result.data
     assert overlay(result, "platform") == {"memory": {"provider": ""}}
 
 
@@ -111,61 +118,6 @@ def test_slack_settings(slack: Slack | None, enabled: bool) -> None:
     assert config["display"] == {}
 
 
-CHAT_LINES = """\
-GOOGLE_CHAT_RELAY_URL=http://127.0.0.1:8765
-GOOGLE_CHAT_PROJECT_ID=example-project
-GOOGLE_CHAT_SUBSCRIPTION_NAME=projects/example-project/subscriptions/events-sub
-GOOGLE_CHAT_ALLOWED_USERS={users}
-GOOGLE_CHAT_ALLOW_ALL_USERS={all}
-"""
-SLACK_LINES = """\
-SLACK_RELAY_URL=http://127.0.0.1:8765
-SLACK_ALLOWED_USERS={users}
-SLACK_ALLOW_ALL_USERS={all}
-"""
-ONE_SLACK_USER = SLACK_LINES.format(users="U1", all="false")
-GATEWAY_LINES = "GATEWAY_ALLOWED_USERS=\nGATEWAY_ALLOW_ALL_USERS=false\n"
-
-
-@pytest.mark.parametrize(
-    ("users", "listed", "allowed"),
-    [
-        ((), "", "true"),
-        (("",), "", "true"),
-        (("a@x",), "a@x", "false"),
-        (("a@x", "b@x"), "a@x,b@x", "false"),
-        (("", ""), ",", "false"),
-        (("", "a@x"), ",a@x", "false"),
-        ((" ",), " ", "false"),
-    ],
-)
-def test_empty_allowlist_allows_all_users(users: tuple[str, ...], listed: str, allowed: str) -> None:
-    chat = GoogleChat(True, "example-project", "events-sub", users)
-    lines = CHAT_LINES.format(users=listed, all=allowed)
-    assert managed_env(agent(google_chat=chat)) == lines + GATEWAY_LINES
-    lines = SLACK_LINES.format(users=listed, all=allowed)
-    assert managed_env(agent(slack=Slack(True, users))) == lines + GATEWAY_LINES
-
-
-@pytest.mark.parametrize(
-    ("chat", "slack", "expected"),
-    [
-        (None, None, ""),
-        (GoogleChat(), Slack(), ""),
-        (None, Slack(True, ("U1",)), ONE_SLACK_USER + GATEWAY_LINES),
-        (
-            GoogleChat(True, "example-project", "events-sub"),
-            Slack(True, ("U1",)),
-            CHAT_LINES.format(users="", all="true") + ONE_SLACK_USER + GATEWAY_LINES,
-        ),
-    ],
-)
-def test_managed_env_lists_enabled_platforms_in_order(
-    chat: GoogleChat | None, slack: Slack | None, expected: str
-) -> None:
-    assert managed_env(agent(google_chat=chat, slack=slack)) == expected
-
-
 @pytest.mark.parametrize(
     ("of", "names", "extra"),
     [
@@ -198,7 +150,7 @@ def test_empty_overlays_are_omitted(
     of: PlatformAgent, names: list[tuple[str, str]], extra: list[str]
 ) -> None:
     result = compile_plugins(*(plugin(name, profile=profile) for name, profile in names), of=of)
-    assert list(result.data) == sorted(PLATFORM_KEYS + extra)
+    assert list(entries(result)) == sorted(PLATFORM_KEYS + extra)
 
 
 @pytest.mark.parametrize(
@@ -247,7 +199,9 @@ def test_cluster_limits_go_to_class_overlay(profile: str) -> None:
     result = compile_plugins(
         plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)})
     )
-    assert yaml.safe_load(result.data["profileclass-cluster.overlay.yaml"]) == {"agent": {"max_turns": 150}}
+    assert yaml.safe_load(entries(result)["profileclass-cluster.overlay.yaml"]) == {
+        "agent": {"max_turns": 150}
+    }
     assert overlay(result, profile) == {"plugins": {"enabled": ["p"]}}
 
 
@@ -418,14 +372,19 @@ def test_annotations_do_not_add_config() -> None:
     assert compile_plugins(of=annotated).data == compile_plugins().data
 
 
-def test_plugins_do_not_affect_managed_env() -> None:
-    chats = agent(google_chat=GoogleChat(True, "p", "s"), slack=Slack(True))
-    greedy = plugin(
-        "p", config=PUBSUB, env=variables(GATEWAY_ALLOW_ALL_USERS="true", SLACK_ALLOWED_USERS="x")
-    )
-    assert (
-        compile_plugins(greedy, of=chats).data["managed.env"] == compile_plugins(of=chats).data["managed.env"]
-    )
+@pytest.mark.parametrize(
+    ("values", "written", "warns"),
+    [
+        ({}, ["profile-default.overlay.yaml"], False),
+        ({"config": STOCKOUT_HANDLER}, ["profile-default.overlay.yaml"], False),
+        ({"config": PUBSUB}, ["managed-config.yaml", "profile-default.overlay.yaml"], True),
+        ({"profile": "platform"}, ["profile-platform.overlay.yaml"], True),
+    ],
+)
+def test_writes_only_what_a_plugin_changes(values: dict[str, Any], written: list[str], warns: bool) -> None:
+    result = compile_plugins(plugin("p", **values), of=agent(google_chat=GoogleChat(True)))
+    assert [*result.data] == written
+    assert [UPSTREAM in warning.message for warning in check_replaced_entries(result)] == [True] * warns
 
 
 def test_toolset_without_profile_goes_to_default_overlay() -> None:
@@ -438,7 +397,7 @@ def test_toolset_without_profile_goes_to_default_overlay() -> None:
 
 def test_ingress_plugin_with_target_profile() -> None:
     result = compile_plugins(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
-    assert list(result.data) == PLATFORM_KEYS
+    assert list(entries(result)) == PLATFORM_KEYS
     assert overlay(result, "platform") == {
         "approvals": {"cron_mode": "approve"},
         "memory": {"provider": ""},

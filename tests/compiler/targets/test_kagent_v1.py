@@ -275,3 +275,29 @@ def test_preview_warns_about_memory_and_cannot_be_written(tmp_path: Path) -> Non
     assert len(plan.revision(PAIR).manifests) == 1
     with pytest.raises(RenderError):
         plan.write()
+
+
+@pytest.mark.parametrize("harness", ["kagent-default", "claude-default", "codex-default"])
+def test_only_a_preview_stands_in_for_what_kagent_installs(tmp_path: Path, harness: str) -> None:
+    template = {"modelConfig": {"name": "default-model-config"}, "systemPrompt": "Help."}
+    agent = {
+        "apiVersion": "api.kagent.dev/v1alpha3",
+        "kind": "Agent",
+        "metadata": {"name": "clerk", "namespace": "kagent"},
+        "spec": {"harnessRef": {"name": harness}, "template": {"inline": template}},
+    }
+    (tmp_path / "clerk.yaml").write_text(yaml.safe_dump(agent))
+    assert run("init", cwd=tmp_path).status == 0
+    plan = Project.open(tmp_path).preview()
+    assert sorted((found.severity, found.reason) for found in plan.diagnostics) == [
+        ("warning", "HarnessNotFound"),
+        ("warning", "ModelConfigNotFound"),
+    ]
+    assert plan.locked
+    assert b"_API_KEY" in b"".join(plan.files.values())
+    assert b"_API_KEY" not in b"".join(Project.open(tmp_path).plan().files.values())
+
+    edit(tmp_path / "clerk.yaml", "default-model-config", "default-modle-config")
+    plan = Project.open(tmp_path).preview()
+    assert [found.reason for found in plan.diagnostics if found.is_error] == ["ModelConfigNotFound"]
+    assert not plan.locked

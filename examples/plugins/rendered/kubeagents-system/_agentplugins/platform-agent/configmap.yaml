@@ -35,14 +35,6 @@ data:
         enabled: false
         extra:
           rich_blocks: true
-  managed.env: |
-    GOOGLE_CHAT_RELAY_URL=http://127.0.0.1:8765
-    GOOGLE_CHAT_PROJECT_ID=example-project
-    GOOGLE_CHAT_SUBSCRIPTION_NAME=projects/example-project/subscriptions/agent-chat-platform
-    GOOGLE_CHAT_ALLOWED_USERS=oncall@example.com
-    GOOGLE_CHAT_ALLOW_ALL_USERS=false
-    GATEWAY_ALLOWED_USERS=
-    GATEWAY_ALLOW_ALL_USERS=false
   profile-default.overlay.yaml: |
     platform_toolsets:
       google_chat:

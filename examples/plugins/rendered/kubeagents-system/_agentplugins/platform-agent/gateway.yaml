@@ -6,7 +6,7 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: f51b0f21d6a5d0ce61addad9e55027c0eb541951f29d1854a29efad7f1d764c8
+        kubeagents.x-k8s.io/config-hash: a50d69496fe68454e13a2a672f8fd9acbbcf1a7c3e56b2becbc2564562ee07ad
     spec:
       containers:
       - name: platform-agent

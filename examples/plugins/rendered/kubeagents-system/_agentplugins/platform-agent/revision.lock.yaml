@@ -94,21 +94,19 @@ spec:
   config:
   - key: managed-config.yaml
     digest: sha256:75944e26ec19a1ab82777881ca0d7e5fa4310619d5d1030988a906606b41452d
-  - key: managed.env
-    digest: sha256:450f9edfb0aefd707082d5d279aeb94b42da0454df0ea8ec5c16760076f407f6
   - key: profile-default.overlay.yaml
     digest: sha256:6698be773cbd51497152536fbad3fe578002b61aa8cc7bbf7814134e1bca0f30
   - key: profile-platform.overlay.yaml
     digest: sha256:dce12e0ca2eab005a2828e2b5f6c69871c899fdf6c4c418405b0836e816ffc5a
-  configHash: f51b0f21d6a5d0ce61addad9e55027c0eb541951f29d1854a29efad7f1d764c8
+  configHash: a50d69496fe68454e13a2a672f8fd9acbbcf1a7c3e56b2becbc2564562ee07ad
   files:
   - name: configmap.yaml
-    digest: sha256:ba52324262ca24657e7501a969d108f955e45424e8c22ea4b0530ed269da607d
+    digest: sha256:b40385da285d26768526241a94237ad20df54aef0660bf277a0c0ab2ac1e1ee2
   - name: gateway.yaml
-    digest: sha256:9e2413e65442a8be108685f157a02f2bbc159e2404077e6a30f94ecaacbb56d5
+    digest: sha256:b5cbef6a64fcf976bae17d31ffe1c66b41f6fc02d871e858f6845b6f56af8f2f
   - name: status.yaml
     digest: sha256:9a51687f71e4127565079bdc8390fcb65aa7a4187a244215767770e6a1c67d77
   schema:
     version: 2
     revision: 1
-  revision: sha256:0d7039e0eb79f0887ccd84e8aa8070308c2717025b670035cb628bd3f544c965
+  revision: sha256:3bfb09dc8781eefba6456b697087b4d5ccfd385e441b2545278ce4944d75896c
