@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from importlib import resources
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from pydantic import BaseModel, Field
 
@@ -43,6 +43,8 @@ class ToolGroup(BaseModel, extra="forbid"):
     """What else the tools can do."""
     needs: tuple[_Request, ...] = ()
     """If set, `abilities` apply only if a role allows one of these requests."""
+    reaches: Literal["", "agents", "sandboxes"] = ""
+    """Whether the tools can call any agent, or run commands in a sandbox from any SandboxTemplate."""
     disabled_by: tuple[str, ...] = ()
     """The flags that remove the tools."""
     limited_by: tuple[str, ...] = ()
@@ -99,6 +101,7 @@ class ToolEffect:
     abilities: tuple[Ability, ...] = ()
     needs: Permissions = frozenset()
     qualifier: str = ""
+    reaches: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +145,9 @@ def configure(name: str, options: Mapping[str, str]) -> Program:
     for toolset, groups in entry.toolsets.items():
         for group in groups:
             requests, needs = parse_permissions(*group.requests), parse_permissions(*group.needs)
-            effect = ToolEffect(requests, group.escalates, group.abilities, needs, group.qualifier)
+            effect = ToolEffect(
+                requests, group.escalates, group.abilities, needs, group.qualifier, group.reaches
+            )
             is_safe = any(options.get(option, safe) == safe for option, safe in group.harmless_with.items())
             if is_safe or flags.intersection(group.limited_by):
                 effect = ToolEffect()
@@ -178,7 +183,7 @@ def list_sensitive_tools() -> set[str]:
     names = set()
     for program in load_catalog():
         for name, effect in configure(program, _UNREAD_CONFIGURATION).tools.items():
-            if effect and (effect.requests or set(effect.abilities) - {Ability.WRITE}):
+            if effect and (effect.requests or effect.reaches or set(effect.abilities) - {Ability.WRITE}):
                 names.add(name)
     return names
 

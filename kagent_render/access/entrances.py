@@ -51,6 +51,14 @@ _ISTIO: Final = "security.istio.io"
 _NOBODY: Final = "nobody"
 """Keeps a list of allowed callers from being empty, which would admit everyone."""
 
+_FILE_SETTINGS: Final = re.compile(
+    r"server\.auth\.mode|runtimedefaults\.(builtintools\.disablebash|tokenpropagation\..*)"
+    r"|(runtimedefaults\.)?telemetry\.((traces|logs)\.endpoint|capture\w+|openainativetracing)"
+    r"|runtimedefaults\.(gateway|controlplane)url|substrate\.routerurl"
+    r"|harnessimages\.(kagent|claude|codex)|sandboxes\.guestimage"
+)
+"""Matches what we read of `controller.yaml`. See `ControllerConfig` in kagent 1.0's `config.proto`."""
+
 
 class Installation(NamedTuple):
     """The settings of kagent's controller that affect every agent.
@@ -63,9 +71,13 @@ class Installation(NamedTuple):
     controllers: list[Document]
     settings: list[Setting]
 
-    def find(self, suffix: str) -> list[Setting]:
-        """Return the settings whose simplified names end in `suffix`."""
-        return [setting for setting in self.settings if simplify_name(setting.name).endswith(suffix)]
+    def find(self, *suffixes: str) -> list[Setting]:
+        """Return the settings whose simplified names end in one of `suffixes`."""
+        return [setting for setting in self.settings if simplify_name(setting.name).endswith(suffixes)]
+
+    def find_enabled(self, *suffixes: str) -> list[Setting]:
+        """Return the results of `find` that are neither empty nor turned off."""
+        return [found for found in self.find(*suffixes) if found.value.lower() not in ("", "false", "0")]
 
     @property
     def login_mode(self) -> str:
@@ -77,6 +89,11 @@ class Installation(NamedTuple):
 
     def list_collectors(self) -> Iterator[tuple[Setting, bool]]:
         """Yield each address that may get traces or logs, and whether a switch says that it does."""
+        # kagent 1.0 has no switch: it exports each signal that has an address.
+        for setting in self.find_enabled("telemetrytracesendpoint", "telemetrylogsendpoint"):
+            yield setting, True
+        for setting in self.find_enabled("openainativetracing"):
+            yield setting._replace(value="https://api.openai.com"), True
         for setting in self.find("endpoint"):
             name, switches = setting.name.lower(), list[Setting]()
             # An address is for one of the two, or else for both.
@@ -113,10 +130,18 @@ def read_installation(environment: Environment) -> Installation:
             step = step_at(config_map, "data", key)
             settings.append(Setting(key, str(text), step))
             content = parse_values(str(text).encode(errors="replace")) if key.endswith(".yaml") else None
-            for at in (("server", "auth", "mode"), ("runtimeDefaults", "builtinTools", "disableBash")):
-                if (value := get_field(content, *at)) is not None:
-                    settings.append(Setting("".join(at), str(value), step))
+            settings += _list_file_settings(content, "", step)
     return Installation(controllers, settings)
+
+
+def _list_file_settings(value: object, path: str, step: Step) -> Iterator[Setting]:
+    """Yield the `_FILE_SETTINGS` in a file. As in any protobuf JSON, a key may be in snake case."""
+    if isinstance(value, dict):
+        for key, part in value.items():
+            yield from _list_file_settings(part, f"{path}.{key}".lstrip("."), step)
+    elif value is not None and _FILE_SETTINGS.fullmatch(path.replace("_", "").lower()):
+        for item in value if isinstance(value, list) else [value]:
+            yield Setting(path, str(item), step)
 
 
 @lru_cache(maxsize=1024)

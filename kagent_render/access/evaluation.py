@@ -5,12 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
+from itertools import chain
 
 from kagent_render.access.entrances import Installation
 from kagent_render.access.environments import Environment, find_environments
 from kagent_render.access.grants import Grant
 from kagent_render.access.pods import read_pod
-from kagent_render.access.profiles import HarnessRuntime, Profile, Profiler, ProjectSettings
+from kagent_render.access.profiles import (
+    HarnessRuntime,
+    Profile,
+    Profiler,
+    ProjectSettings,
+    add_invoked_agents,
+)
 from kagent_render.access.rules.table import list_grants
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import Preparation
@@ -106,16 +113,24 @@ def evaluate(
     accesses = []
     rendered = {_name_project(root) for root, _ in compiled if root.config and not root.config.locks_only}
     for environment in find_environments(view.inventory, find_project, rendered & built.keys()):
-        profiler, profiles = Profiler(environment), list[Profile]()
+        profiler, profiles, unselected = Profiler(environment), list[Profile](), []
         for document, source in environment.sources.items():
-            if not is_agent(document) or EXTERNAL_DIRECTORY in source.path or view.is_excluded(source.path):
+            if not is_agent(document) or view.is_excluded(source.path):
                 continue
             # An overlay outside a project's directory can deploy the project's agents.
             owners = (name for name, objects in built.items() if document in objects)
             project = projects.get(find_project(source) or next(owners, ""))
-            if project and (project.config or view.is_selected(source)):
-                namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
-                profiles += profiler.list_profiles(document, namespace, project)
+            namespace = document.ref.namespace or view.find_namespace(source) or DEFAULT_NAMESPACE
+            found = profiler.list_profiles(document, namespace, project or projects[""])
+            if (
+                project
+                and (project.config or view.is_selected(source))
+                and EXTERNAL_DIRECTORY not in source.path
+            ):
+                profiles += found
+            else:
+                unselected.append(found)  # This generator runs only if an agent can invoke any other.
+        add_invoked_agents(profiles, chain(*unselected))
         profiles += _list_shared(profiler, view, profiles, [*view.gaps, *output_gaps])
         accesses.append(Access(environment, profiler.installation, profiles))
     return accesses
@@ -179,6 +194,8 @@ def _list_shared(
             profile.documents[document] = namespace
             if is_plugin:
                 profile.pods.append(read_pod(document, namespace, environment))
+            elif ref.kind == "SandboxTemplate":  # People can use it too, through kagent's API.
+                profiler.add_sandbox_template(profile, document)
             elif ref.kind == "Service":
                 profile.services.append((ref.namespace or "", ref.name or ""))
     for gap in gaps:

@@ -53,6 +53,9 @@ Harness:
   env: {name, value, credentialRef: {name, key, optional}}
   substrate: {workerPoolRef: {name}, snapshotPolicy: {location}}
   allowedAgentTemplates: {selector}
+SandboxTemplate:
+  {workload: {image}, env: {name, value}, egressPolicyRefs: {name},
+   substrate: {workerPoolRef: {name}, snapshotPolicy: {location}}}
 RemoteMCPServer:
   {description, url, protocol, timeout, sseReadTimeout, terminateOnClose, tokenPassthrough,
    headersFrom: {name, value, valueFrom: {type, name, key}},
@@ -101,7 +104,8 @@ def read_unknown_fields(document: Document) -> dict[str, Any]:
 
 def list_unknown_fields(document: Document) -> Iterator[UnknownField]:
     """Yield each unknown field of an object's `spec`. For a kind that we do not read, all are unknown."""
-    modeled = _list_modeled(document.ref.api_version, document.ref.kind) if is_input(document) else {}
+    is_read = is_input(document) or document.ref.kind == "SandboxTemplate"
+    modeled = _list_modeled(document.ref.api_version, document.ref.kind) if is_read else {}
     return _walk_unknown(document.value.get("spec"), modeled, ("spec",), None)
 
 

@@ -27,6 +27,7 @@ _POD_FIELDS: Final[Mapping[str, FieldPath]] = {
     "PlatformAgent": ("spec", "deployment"),
     "AgentPlugin": ("spec",),
     "Harness": ("spec",),
+    "SandboxTemplate": ("spec",),
 }
 """Where a kind has the settings of its Pods, if not in `spec.template.spec`."""
 _CONTAINER_LISTS: Final = ("containers", "initContainers", "extraContainers", "sidecars")
@@ -185,8 +186,10 @@ def read_pod(document: Document, namespace: str, environment: Environment) -> Po
         spec = as_mapping(get_field(document.value, *at))
         main = {"command": list(filter(None, [spec.get("cmd")])), **spec, **as_mapping(spec.get("workload"))}
         spec = {**spec, "containers": [main]}
-    if ref.kind in ("AgentPlugin", "Harness"):
-        name = f"plugin {namespace}/{ref.name}" if ref.kind == "AgentPlugin" else f"a Harness in {namespace}"
+    if ref.kind in ("AgentPlugin", "Harness", "SandboxTemplate"):
+        name = (
+            f"plugin {namespace}/{ref.name}" if ref.kind == "AgentPlugin" else f"a {ref.kind} in {namespace}"
+        )
     pod = Pod(name, namespace, document, at, spec, environment)
     find_config_maps = partial(environment.find, "ConfigMap", namespace)
     for key in (*_CONTAINER_LISTS, "initContainer"):

@@ -6,10 +6,11 @@ we cannot compile, and a skill that cannot be downloaded must not hide the agent
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from functools import cache, cached_property
+from itertools import product
 from typing import Final, NamedTuple
 
 from kagent_render.access.catalog import KAGENT_TOOLS
@@ -34,12 +35,14 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.toolpins import Ability, ToolPin
 from kagent_render.sources.inventory import DEFAULT_NAMESPACE
 from kagent_render.sources.kinds import Gap, Source
-from kagent_render.sources.links.references import list_references
+from kagent_render.sources.links.references import is_installation, list_references
 from kagent_render.sources.links.routes import NamespacedName, matches_selector
 
 SANDBOXED_SHELL: Final = Power(
     Ability.RUN_CODE, extent=named_extent("shell"), qualifier="in its own container"
 )
+_CHART_SERVICES: Final = {CHART_SERVER: KAGENT_TOOLS, "kagent-api": "kagent-controller"}
+"""The Services of the RemoteMCPServers in kagent's chart, where their names differ."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +52,7 @@ class Tool:
     Attributes:
         member: The path of the sub-agent that has it. Empty for the agent itself.
         origin: Where the manifests give it to that agent.
-        is_bypass: Whether only a shell can call it, by going around the agent's tool list.
+        is_bypass: Whether only a shell or another agent can call it, by going around the agent's tool list.
     """
 
     name: str
@@ -209,10 +212,19 @@ class Profile:
         """Name the tools that the agent lists, but that its server's options turn off."""
         names = set()
         for tool in self.tools:
-            effects = [effect for effect, _, _ in tool.server.find_effects(tool.name)] if tool.server else []
+            server = None if tool.is_bypass else tool.server
+            effects = [effect for effect, _, _ in server.find_effects(tool.name)] if server else []
             if effects and all(effect is None for effect in effects):
                 names.add(tool.name)
         return sorted(names)
+
+    def find_tool_that_reaches(self, target: str) -> Tool | None:
+        """Return its least restricted tool that reaches `agents` or `sandboxes`. See `ToolGroup.reaches`."""
+        found: list[Tool] = []
+        for tool in self.tools:
+            effects = tool.server.find_effects(tool.name) if tool.server and tool.server.has_reach else ()
+            found += (tool for effect, _, _ in effects if effect and effect.reaches == target)
+        return min(found, key=lambda tool: (tool.needs_approval, tool.is_bypass), default=None)
 
     def add_unknown(self, member: str, reason: Step, *identity: str) -> None:
         """Record a part of the agent whose effect cannot be established."""
@@ -245,6 +257,7 @@ class Profiler:
                 self._add_v0_agent(profile, agent, namespace, "", ())
             else:
                 self._add_sandbox(profile, agent)
+            self._add_standalone_sandboxes(profile)
             for document, home in list(profile.documents.items()):
                 self._add_models_and_prompts(profile, document, home)
             yield profile
@@ -296,7 +309,7 @@ class Profiler:
         if kind == "Service":  # kmcp creates a Service with the name of each MCPServer.
             found = found or self._find(entry.document, "MCPServer", namespace, name)
         for document in [*found, None] if self._is_missing(entry.document, found) else [*found]:
-            url = f"http://{KAGENT_TOOLS if name == CHART_SERVER else name}.{namespace}.svc/mcp"
+            url = f"http://{_CHART_SERVICES.get(name, name)}.{namespace}.svc/mcp"
             places = [(entry, home)]
             if document and document.ref.kind in ("RemoteMCPServer", "ToolServer"):
                 urls = (text for at, text in walk_fields(document.value.get("spec")) if at[-1:] == ("url",))
@@ -326,7 +339,8 @@ class Profiler:
     def _add_shell(self, profile: Profile, shell: Tool, hosts: list[Connection], bound: list[Server]) -> None:
         """Record a shell that can connect to `hosts` and to the `bound` servers."""
         profile.runs_any_code = True
-        powers, servers = [SANDBOXED_SHELL, *shell.powers], list(bound)
+        own = SANDBOXED_SHELL._replace(qualifier="in a sandbox") if shell.server else SANDBOXED_SHELL
+        powers, servers = [own, *shell.powers], list(bound)
         for host in hosts:
             # A wildcard lets the model choose the host. A named one is the reviewer's choice.
             if ANY in host.url:
@@ -344,7 +358,9 @@ class Profiler:
             origin = shell.origin._replace(text=f"{server.name}, through {shell.origin.text}")
             for name in server.list_tools():
                 gained = server.list_powers(name)
-                profile.tools.append(Tool(name, shell.member, origin, gained, server=server, is_bypass=True))
+                profile.tools.append(
+                    Tool(name, shell.member, origin, gained, shell.needs_approval, server, is_bypass=True)
+                )
 
     # kagent 1.0 and Substrate
 
@@ -373,7 +389,7 @@ class Profiler:
         runtime = profile.project.runtimes.get((namespace, profile.harness))
         # kagent's Claude runtime exposes the whole server, whichever tools a binding lists.
         self._add_templates(profile, agent, ignores_lists=runtime is None and "claude" in variants)
-        self._add_egress_policies(profile, agent)
+        self._add_egress_policies(profile, agent, namespace)
 
         origin = step_at(harnesses[0], "spec") if harnesses else step_at(agent, "spec", "harnessRef")
         # kagent-runtime has no shell, and it lets the stricter of two bindings of a tool win.
@@ -429,9 +445,23 @@ class Profiler:
                         powers, is_guarded = server.list_powers(name), binding.get("requireApproval") is True
                         profile.tools.append(Tool(name, member, origin, powers, is_guarded, server))
 
-    def _add_egress_policies(self, profile: Profile, agent: Document) -> None:
+    def _add_standalone_sandboxes(self, profile: Profile) -> None:
+        """Record a tool that runs commands in sandboxes. The model chooses the template and its namespace."""
+        if tool := profile.find_tool_that_reaches("sandboxes"):
+            own_hosts = len(profile.hosts)
+            for template in filter(is_installation, self.environment.find("SandboxTemplate", None, ANY)):
+                self.add_sandbox_template(profile, template)
+            self._add_shell(profile, replace(tool, powers=()), profile.hosts[own_hosts:], [])
+
+    def add_sandbox_template(self, profile: Profile, template: Document) -> None:
+        """Record the image, variables and allowed hosts of a SandboxTemplate."""
+        namespace = profile.documents[template] = template.ref.namespace or DEFAULT_NAMESPACE
+        profile.pods.append(self._read_pod(template, namespace, self.environment))
+        self._add_egress_policies(profile, template, namespace)
+
+    def _add_egress_policies(self, profile: Profile, agent: Document, home: str) -> None:
         for reference in get_list(agent.value, "spec", "egressPolicyRefs"):
-            kind, namespace, name = _read_reference(reference, "EgressPolicy", profile.namespace)
+            kind, namespace, name = _read_reference(reference, "EgressPolicy", home)
             policies = self._find(agent, kind, namespace, name)
             if self._is_missing(agent, policies):
                 reason = Step(f"{kind} {name} was not found", agent, ("spec", "egressPolicyRefs"))
@@ -528,14 +558,15 @@ class Profiler:
     # kube-agents
 
     def _add_platform_agent(self, profile: Profile, agent: Document) -> None:
-        pod, at = (
-            read_pod(agent, profile.namespace, self.environment),
-            ("spec", "security", "serviceAccountName"),
+        pod = read_pod(agent, profile.namespace, self.environment)
+        user = step_at(agent, "spec", "security", "serviceAccountName")
+        named = get_field(agent.value, *user.field)
+        # The operator creates the account, unless it is named and has no annotations.
+        is_generated = not named or bool(
+            get_field(agent.value, "spec", "security", "serviceAccountAnnotations")
         )
-        name = profile.namespace, str(get_field(agent.value, *at) or profile.name)
-        pod.accounts.append(
-            self.accounts.find(name, step_at(agent, *at), is_generated=name[1] == profile.name)
-        )
+        name = profile.namespace, str(named or profile.name)
+        pod.accounts.append(self.accounts.find(name, user, is_generated=is_generated))
         profile.pods.append(pod)
         profile.documents[agent] = profile.namespace
         shell = Step("its shell", agent, ("kind",))
@@ -551,6 +582,20 @@ class Profiler:
             if get_field(plugin.value, "spec", "agentRef") == profile.name:
                 profile.documents[plugin] = profile.namespace
                 profile.pods.append(read_pod(plugin, profile.namespace, self.environment))
+
+
+def add_invoked_agents(profiles: Sequence[Profile], others: Iterable[Profile]) -> None:
+    """Give each profile that can invoke any agent the tools of the rest, and those of `others`."""
+    callers = {profile: tool for profile in profiles if (tool := profile.find_tool_that_reaches("agents"))}
+    callees = {callee: list(callee.tools) for callee in (*profiles, *others)} if callers else {}
+    for (caller, means), (callee, tools) in product(callers.items(), callees.items()):
+        # kagent does not run the agents of kube-agents.
+        if callee is caller or (callee.document and callee.document.ref.kind == "PlatformAgent"):
+            continue
+        for tool in tools:
+            member = f"{callee.name} (through {means.name})"
+            is_guarded = means.needs_approval or tool.needs_approval
+            caller.tools.append(replace(tool, member=member, needs_approval=is_guarded, is_bypass=True))
 
 
 def read_connection(url: str, places: Sequence[tuple[Step, str]], environment: Environment) -> Connection:

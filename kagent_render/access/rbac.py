@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import cache
 from importlib import resources
 from itertools import product
@@ -28,6 +29,21 @@ URL_GROUP: Final = "(URL)"
 
 _KINDS: Final = ("Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
 _MAX_PERMISSIONS_PER_RULE: Final = 100_000
+
+_OPERATOR_ROLES: Final = {
+    "minimal": (
+        "get,list,watch nodes namespaces pods pods/log services endpoints events configmaps serviceaccounts",
+        "get,list,watch persistentvolumes persistentvolumeclaims resourcequotas limitranges",
+        "get,list,watch deployments.apps statefulsets.apps daemonsets.apps replicasets.apps",
+        "get,list,watch jobs.batch cronjobs.batch horizontalpodautoscalers.autoscaling",
+        "get,list,watch networkpolicies.networking.k8s.io ingresses.networking.k8s.io",
+        "get,list,watch poddisruptionbudgets.policy customresourcedefinitions.apiextensions.k8s.io",
+        "get,list nodes.metrics.k8s.io pods.metrics.k8s.io",
+    ),
+    "local": ("get,list,watch platformagents.kubeagents.x-k8s.io platformagents.kubeagents.x-k8s.io/status",),
+    "leader": ("get,list,watch,create,update,patch,delete leases.coordination.k8s.io", "get,patch pods"),
+}
+"""What `reconcileRBAC` in gke-labs/kube-agents@f4e8b934 grants a PlatformAgent. `minimal` is cluster-wide."""
 
 
 class Permission(NamedTuple):
@@ -112,8 +128,11 @@ class Rbac:
         self._bindings: defaultdict[str, dict[str, list[Document]]] = defaultdict(dict)
         self._read_rules = cache(_read_rules)
         self._aggregate = cache(self._list_aggregated)
-        for document in (*objects, *_load_built_in_roles()):
+        pending = [*objects, *_load_built_in_roles()]
+        for document in pending:
             ref = document.ref
+            if (ref.group, ref.kind) == ("kubeagents.x-k8s.io", "PlatformAgent"):
+                pending += _generate_operator_roles(document)
             if ref.kind not in _KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
                 continue
             self._objects[ref.kind, ref.name or ""].setdefault(_namespace_key(ref.namespace), []).append(
@@ -160,6 +179,23 @@ class Rbac:
                     if candidate not in roles and matches_selector(selector, candidate.value):
                         roles.append(candidate)
         return [role for role in roles if role.value.get("rules") or not role.value.get("aggregationRule")]
+
+
+def _generate_operator_roles(agent: Document) -> Iterator[Document]:
+    """Yield the roles and bindings that kube-agents creates. The bindings have the agent's position."""
+    namespace = agent.ref.namespace
+    account = get_field(agent.value, "spec", "security", "serviceAccountName") or agent.ref.name
+    subjects = [{"kind": "ServiceAccount", "name": account, "namespace": namespace}]
+    for purpose, requests in _OPERATOR_ROLES.items():
+        kind, home = ("ClusterRole", None) if purpose == "minimal" else ("Role", namespace)
+        metadata = {"name": f"kubeagents:{purpose}:{namespace or ''}:{agent.ref.name}", "namespace": home}
+        rules = [
+            {"verbs": [verb], "apiGroups": [group], "resources": [resource]}
+            for verb, group, resource, _ in parse_permissions(*requests)
+        ]
+        yield Document("", {"kind": kind, "metadata": metadata, "rules": rules}, agent.locator)
+        binding = {"roleRef": {"kind": kind, "name": metadata["name"]}, "subjects": subjects}
+        yield replace(agent, value={"kind": f"{kind}Binding", "metadata": metadata, **binding})
 
 
 def _namespace_key(namespace: str | None) -> str:

@@ -265,7 +265,9 @@ def describe_installation(
     for profile in profiles:
         services.update(profile.services, *map(list_services, profile.servers))
         has_shell = any(
-            SANDBOXED_SHELL in tool.powers or (tool.name == "shell" and tool.powers) for tool in profile.tools
+            SANDBOXED_SHELL in tool.powers or (tool.name == "shell" and tool.powers)
+            for tool in profile.tools
+            if not tool.is_bypass
         )
         if has_shell and environment.is_deployed(profile.document):
             shells.append({"agent": f"{profile.namespace}/{profile.name}", "harness": profile.harness})

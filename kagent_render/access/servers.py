@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from functools import cache
+from functools import cache, cached_property
 from typing import Final
 
 from kagent_render.access.catalog import (
@@ -145,9 +145,12 @@ class Server:
                 hop.ref.kind == "Service" and hop.ref.name == service.ref.name for hop in self.route.objects
             ):
                 pod.name = f"server {name[0]}/{service.ref.name}"
-        # The controller's settings and roles change with every upgrade. Its tools stay unknown.
+        # The controller's settings and roles change with every upgrade. Its tools do not use them.
         if is_installation(workload):
-            self.gaps.append(Step("kagent's own API", workload, ("kind",)))
+            if [program.name for program in pod.programs] == ["kagent-api"]:
+                self.programs.append((pod.programs[0], Account(name, [], Step(""))))
+            else:
+                self.gaps.append(Step("kagent's own API", workload, ("kind",)))
             return
         sends_token = "authorization" in dict(self.login)
         assumption = ""
@@ -168,6 +171,11 @@ class Server:
             if allowed:
                 text += f" as {account}, whose roles allow {', '.join(sorted(allowed))}"
             self.gaps.append(Step(text, workload, ("kind",)))
+
+    @cached_property
+    def has_reach(self) -> bool:
+        """Whether any of its tools calls agents or uses sandboxes."""
+        return any(program.name == "kagent-api" for program, _ in self.programs)
 
     def list_tools(self) -> list[str]:
         """Return the names of all tools. `*` stands for those whose names are unknown."""

@@ -135,7 +135,7 @@ class ChartValues(NamedTuple):
             places = self._list_inline_places(deployer)
             used = [place for place in places if get_field(deployer.value, *place)]
             # Flux ignores an edit of a chart's files until the chart's version changes.
-            if used or not files or deployer.ref.kind == "HelmRelease":
+            if used or (places and not files) or deployer.ref.kind == "HelmRelease":
                 return edit_written(deployer, source.parent, (*(used or places)[0], *field), value)
         if not files:
             raise FixError(f"{source.label} has no values file that is not encrypted")
@@ -149,6 +149,9 @@ class ChartValues(NamedTuple):
         for index in range(len(get_list(deployer.value, "helmCharts"))):
             if deployer.position(("helmCharts", index)) == position:
                 return [("helmCharts", index, "valuesInline")]
+        if not deployer.ref.kind:  # Not every version of `kagent install` accepts inline values.
+            inline = ("install", "kagent", "inlineValues")
+            return [inline] if get_field(deployer.value, *inline) else []
         return [("spec", "values")]
 
 

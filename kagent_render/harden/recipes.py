@@ -104,6 +104,9 @@ def _propose_read_only(access: Access, request: Request) -> Iterator[Proposal]:
         bindings = list(dict.fromkeys(bound.binding for bound in strong if bound.binding))
         if assumption := next((bound.assumption for bound in strong if bound.assumption), ""):
             yield Proposal(account.user, _refuse(assumption), READ_ONLY_HINT)
+        elif not access.environment.sources.keys() >= set(bindings):
+            hint = "give the tool server an account of its own"
+            yield Proposal(account.user, _refuse("the kube-agents operator binds its roles"), hint)
         elif bindings:
             is_chart = find_values(access.environment.sources[bindings[0]], KAGENT_TOOLS)
             hint = READ_ONLY_HINT if is_chart else "remove Secrets and write verbs from its roles"
@@ -188,7 +191,7 @@ def _has_optional_shell(profile: Profile) -> bool:
     return (
         (profile.harness == "kagent-default" or any(variant is not None for variant in variants))
         and (profile.namespace, profile.harness) not in profile.project.runtimes
-        and any(tool.name == "bash" and not tool.server for tool in profile.tools)
+        and any(tool.name == "bash" and not (tool.server or tool.is_bypass) for tool in profile.tools)
     )
 
 

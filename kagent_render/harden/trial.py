@@ -360,7 +360,7 @@ def _record_effects(fix: Fix, base: Version, head: Version, request: Request) ->
     bypassing = []
     for agent, profile in effects.list_agents(head.access) if fix.name == "approvals" else ():
         guarded = {tool.name for tool in profile.tools if tool.needs_approval}
-        if any(tool.is_bypass and tool.name in guarded for tool in profile.tools):
+        if any(tool.is_bypass and not tool.needs_approval and tool.name in guarded for tool in profile.tools):
             bypassing.append(agent)
     if bypassing:
         fix.notes.append(

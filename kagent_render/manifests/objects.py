@@ -178,11 +178,8 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether a kind, such as a 0.x Agent, needs the target `kagent/v0` or `kagent/v1` to compile.
-
-    SandboxTemplate is included, because it defines a sandbox in which agents run code with network access.
-    """
-    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness", "SandboxTemplate"))
+    """Return whether a kind, such as a 0.x Agent, needs the target `kagent/v0` or `kagent/v1` to compile."""
+    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness"))
     return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
 
 

@@ -330,7 +330,9 @@ def complete_from_cluster(
 def _fill(written: Any, live: Any) -> Any:
     """Return a value from Git, with the cluster's values for its variables and for `_FILLED_FIELDS`."""
     if isinstance(written, dict):
-        filled = {key: _fill(value, get_field(live, key)) for key, value in written.items()}
+        # An operator that updates an object drops its empty strings and lists.
+        kept = [key for key, value in written.items() if value not in ("", []) or key in as_mapping(live)]
+        filled = {key: _fill(written[key], get_field(live, key)) for key in kept}
         for parent, key in _FILLED_FIELDS:
             if isinstance(filled.get(parent), dict) and (value := get_field(live, parent, key)):
                 filled[parent].setdefault(key, value)

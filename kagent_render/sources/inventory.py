@@ -27,7 +27,7 @@ from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import FetchChart
-from kagent_render.sources.builds.releases import Release
+from kagent_render.sources.builds.releases import Release, find_installers
 from kagent_render.sources.deployment import Deployment
 from kagent_render.sources.files.checkout import CHART_FILE, Checkout
 from kagent_render.sources.files.parsing import may_contain_object
@@ -93,6 +93,7 @@ class Inventory:
         self._releases: list[HelmSource] = []
         self._outdated: list[Source] = []
         self._is_indexed = False
+        self._installers = list(find_installers(checkout, self.paths))
         self._discover([HelmSource(self.context, label, release) for label, release in listed])
 
     @cached_property
@@ -127,7 +128,11 @@ class Inventory:
         # Any other object may be the input of a controller that creates agents, such as an ApplicationSet.
         understood = self._reached | {source.definition for source in self.sources}
         for document, owners in self.context.owners.items():
-            if document not in understood and (gap := finder.check_object(document, self.context.owners)):
+            if document in understood:
+                gap = finder.check_settings(document)
+            else:
+                gap = finder.check_object(document, self.context.owners)
+            if gap:
                 gaps += [replace(gap, source=owner) for owner in owners]
         return list(_number_copies(filter(None, gaps)))
 
@@ -135,6 +140,7 @@ class Inventory:
     def unread(self) -> list[str]:
         """The files whose effect is not known from any source."""
         read = {path for source in (*self.sources, *self._releases) for path in source.list_read()}
+        read.update(installer.path for installer in self._installers)
         return [path for path in self.paths if path not in read and posixpath.basename(path) != CONFIG_FILE]
 
     @cached_property
@@ -172,6 +178,8 @@ class Inventory:
             if candidate.deployer or finder.children(candidate):
                 self._add_build(candidate, None)
         self.sources += listed
+        for installer in self._installers:
+            self.sources += find_releases(context, installer, None)
         self._build_deployers()
         # An "app of apps" chart is often installed by hand, so nothing in Git releases it.
         by_hand = [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]

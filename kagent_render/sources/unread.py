@@ -463,6 +463,8 @@ class UnreadFinder:
             keys = document.value.keys()
             if _names_kagent_chart(document) or any(map(_CHART_VALUES.fullmatch, keys)):
                 return True
+            if get_field(document.value, "config", "runtimeDefaults"):
+                return True
             if keys and any(keys <= chart_keys for chart_keys in self._chart_keys):
                 return True
         return False
@@ -505,6 +507,17 @@ class UnreadFinder:
             content=content,
             grants=digest_units([content] if is_related else []),
         )
+
+    def check_settings(self, document: Document) -> Gap | None:
+        """Return a gap if a ConfigMap has settings for kagent 1.0's controller that we cannot parse."""
+        for block in ("data", "binaryData") if document.ref.kind == "ConfigMap" else ():
+            data = str(get_field(document.value, block, "controller.yaml") or "").encode(errors="replace")
+            if data and not isinstance(parse_values(data), dict | None):
+                message = "the controller's settings in `controller.yaml` are not a YAML mapping"
+                gap = self._gap(document.path, message, "correct them, and keep them in `data`", units=[data])
+                line = document.position((block, "controller.yaml")).line
+                return replace(gap, reason=Reason.SOURCE_UNREADABLE, content=data, line=line)
+        return None
 
     def check_object(self, document: Document, objects: Iterable[Document]) -> Gap | None:
         """Return a gap if a controller that we do not imitate turns an object into agents."""

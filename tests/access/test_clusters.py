@@ -26,6 +26,7 @@ from tests.access.objects import (
     uses,
     workload,
 )
+from tests.access.test_installations import platform_agent
 from tests.access.test_real_cluster import applied, eventually, post
 from tests.cluster.definitions import upstream
 from tests.control_plane import ControlPlane
@@ -126,6 +127,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     login = open_schema(failOpen={"type": "boolean", "default": False})
     definitions.append(define("SecurityPolicy", "securitypolicies.gateway.envoyproxy.io", extAuth=login))
     definitions.append(define("MCPServer", "mcpservers.kagent.dev"))
+    definitions.append(define("PlatformAgent", "platformagents.kubeagents.x-k8s.io"))
     audit = tmp_path_factory.mktemp("audit")
     rules = [{"level": "Metadata", "users": ["system:serviceaccount:audit:reader"]}]
     (audit / "policy").write_text(json.dumps(manifest("Policy", "a", "audit.k8s.io/v1", rules=rules)))
@@ -200,6 +202,22 @@ def test_drift(cluster: Cluster, repo: Repository) -> None:
     )
     assert exposure["rule"] == "exposure"
     assert "ops/stray" in json.dumps(result.json["agents"])
+
+
+def test_what_kube_agents_creates_is_no_drift(cluster: Cluster, repo: Repository) -> None:
+    identity = {"iam.gke.io/gcp-service-account": "warden@example.com"}
+    warden = platform_agent(serviceAccountName="guard", serviceAccountAnnotations=identity)
+    warden["metadata"]["namespace"] = "fleet"
+    warden["spec"]["integration"] = {"slack": {"enabled": False, "homeChannel": "", "allowedUsers": []}}
+    repo.write({"all.yaml": to_yaml([*OBJECTS, warden])})
+    warden["spec"]["integration"] = {"slack": {"enabled": False}}
+    account = manifest("ServiceAccount", "fleet/guard")
+    account["metadata"]["annotations"] = identity
+    for verbs, status in (("get patch", 0), ("get patch delete", 1)):
+        roles = grant("fleet/kubeagents:leader:fleet:warden", rule(verbs, "pods"), account="fleet/guard")
+        with applied(cluster.plane, [warden, account, *roles]):
+            result = cluster.run(repo.path, "diff", "--exit-code")
+        assert result.status == status, result.out
 
 
 def test_graph_reaches_the_same_roles(cluster: Cluster, repo: Repository) -> None:

@@ -120,7 +120,7 @@ def test_text_output(platform: Path) -> None:
         "investigator",
         "stockout",
     ]
-    assert run("check", "--offline", cwd=platform).err.startswith("✓ 2 platform agents current")
+    assert "\n✓ 2 platform agents current" in run("check", "--offline", cwd=platform).err
 
 
 def test_check_counts_stale_agents(platform: Path) -> None:
@@ -193,7 +193,7 @@ def test_deleting_agent_keeps_unmanaged_files(platform: Path) -> None:
     assert result.status == 0
     assert [
         found["source"]["path"] for found in result.json["diagnostics"] if found["severity"] == "warning"
-    ] == [f"{OTHER_DIRECTORY}/notes.md"]
+    ] == ["agent.yaml", f"{OTHER_DIRECTORY}/notes.md"]
     assert [path.name for path in (platform / OTHER_DIRECTORY).iterdir()] == ["notes.md"]
     assert [
         (diagnostic["reason"], diagnostic["source"]["path"]) for diagnostic in check(platform).errors

@@ -11,7 +11,7 @@ from kagent_render.access.entrances import read_installation, simplify_name
 from kagent_render.access.environments import Environment
 from kagent_render.access.grants import Grant, Wording
 from kagent_render.access.known_fields import read_unknown_fields
-from kagent_render.access.pods import Pod, SecretUse, list_secrets
+from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets
 from kagent_render.access.powers import named_extent
 from kagent_render.access.profiles import Connection, Profile, read_connection
 from kagent_render.access.rbac import ANY
@@ -36,6 +36,7 @@ from kagent_render.sources.links.routes import pod_template
 
 CONVERSATIONS: Final = "the conversations"
 
+_OWN_SERVICE: Final = re.compile(r"https?://[\w-]*(kagent-controller|atenet-router)[.:]")
 _SERVICE_URL: Final = re.compile(r"(\w+://)?[\w.-]+\.svc(\.cluster\.local)?\.?(:\d+)?(/|$)")
 
 
@@ -86,26 +87,7 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
 
 def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
     for controller in filter(pod_template, filter(is_installation, profile.documents)):
-        installation, namespace = read_installation(profile.environment), controller.ref.namespace or ""
-        # The controller can send all calls between agents and tools through a proxy.
-        receivers = installation.find("proxyurl")
-        # It also copies its OpenTelemetry settings to every agent, whose traces hold the conversations.
-        for collector, is_on in installation.list_collectors():
-            route = profile.environment.graph.trace(collector.value, namespace)
-            # Without a switch, we cannot tell whether a collector is used, so only an outside one counts.
-            if is_on or route.external_hosts:
-                receivers.append(collector)
-        for _, url, step in receivers:
-            connection = Connection(url, namespace, step, tokens=[CONVERSATIONS])
-            yield from _send(connection, profile.environment) if url else ()
-        for name, value, step in installation.find("insecure"):
-            # A variable, an argument and a key of its ConfigMap are the same switch.
-            peer = re.sub("^(variable|argument)|insecure$", "", simplify_name(name))
-            # The chart turns OpenTelemetry's switches on by default, and renames them in upgrades.
-            if value.lower() not in ("", "false", "0") and not peer.startswith("otel"):
-                yield Grant(
-                    peer, Wording("kagent's controller", f"turns off verified TLS with {name}"), (step,)
-                )
+        yield from _list_controller_credentials(controller.ref.namespace or "", profile.environment)
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):
@@ -113,6 +95,45 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
                 SecretUse(found.ref.namespace or "", found.ref.name or "", ANY, step_at(found)),
                 profile.environment,
             )
+
+
+def _list_controller_credentials(namespace: str, environment: Environment) -> Iterator[Grant]:
+    installation = read_installation(environment)
+
+    def send(address: Setting, *tokens: str) -> Iterator[Grant]:
+        return _send(Connection(address.value, namespace, address.step, tokens=tokens), environment)
+
+    # The controller can send all calls between agents and tools through a proxy.
+    for proxy in installation.find_enabled("proxyurl"):
+        yield from send(proxy, CONVERSATIONS)
+    # In kagent 1.0 every message passes these, which are normally its own Services.
+    for hop in installation.find_enabled(
+        "defaultsgatewayurl", "defaultscontrolplaneurl", "substraterouterurl"
+    ):
+        if not _OWN_SERVICE.match(hop.value) or environment.graph.trace(hop.value, namespace).external_hosts:
+            yield from send(hop, CONVERSATIONS)
+    # Traces hold each tool call. In kagent 1.0, these switches add the prompts and replies.
+    switches = installation.find_enabled("capturecontent", "capturerawapibodies")
+    captured = [f"the text that {switch.name} records" for switch in switches]
+    for collector, is_on in installation.list_collectors():
+        # Without a switch, we cannot tell whether a collector is used, so only an outside one counts.
+        if collector.value and (is_on or environment.graph.trace(collector.value, namespace).external_hosts):
+            yield from send(collector, CONVERSATIONS, *captured)
+    # An agent can pass on its caller's token, or exchange it at a token service for some audiences.
+    for switch in installation.find_enabled("tokenpropagationenabled", "kagentpropagatetoken"):
+        yield Grant(
+            "propagation", Wording("the caller's token", "goes to", target="MCP servers"), (switch.step,)
+        )
+    audiences = installation.find("tokenpropagationaudiences", "tokenpropagationresources")
+    for service in installation.find_enabled("stswellknownuri"):
+        requests = [f"a request for a token for {redact_url(audience.value)}" for audience in audiences]
+        yield from send(service, "the caller's token", *requests)
+    for name, _, step in installation.find_enabled("insecure"):
+        # A variable, an argument and a key of its ConfigMap are the same switch.
+        peer = re.sub("^(variable|argument)|insecure$", "", simplify_name(name))
+        # The chart turns OpenTelemetry's switches on by default, and renames them in upgrades.
+        if not peer.startswith("otel"):
+            yield Grant(peer, Wording("kagent's controller", f"turns off verified TLS with {name}"), (step,))
 
 
 def _send(connection: Connection, environment: Environment) -> Iterator[Grant]:

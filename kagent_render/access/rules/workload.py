@@ -132,8 +132,10 @@ def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
         for container in pod.containers[:1]:
             yield image_repository(str(container.spec.get("image"))), pod.step(*container.field, "image")
         installation = read_installation(profile.environment)
-        for setting in (*installation.find("imageregistry"), *installation.find("imagerepository")):
-            yield from [(setting.value, setting.step)] if setting.value else ()
+        for setting in installation.find_enabled("imageregistry", "imagerepository"):
+            yield setting.value, setting.step
+        for setting in installation.find_enabled("imageskagent", "imagesclaude", "imagescodex", "guestimage"):
+            yield image_repository(setting.value), setting.step
 
 
 @shared

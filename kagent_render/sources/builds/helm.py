@@ -135,7 +135,9 @@ class ChartBuild:
         try:
             if isinstance(release.chart, RemoteChart):
                 name, target = release.chart.name, "chart.tgz"
-                self.files[target] = self._download(release.chart, release.position)
+                # A failed download must not hide a mistake in the repository, such as a missing values file.
+                if not (release.problem and release.chart.repository):
+                    self.files[target] = self._download(release.chart, release.position)
             else:
                 chart = self._read_chart(release.chart, release.position)
                 name, target = str(chart.value.get("name")), "chart"

@@ -1,4 +1,4 @@
-"""Read which chart a Flux HelmRelease, an Argo CD Application or a kustomization installs, and its values.
+"""Read which chart Flux, Argo CD, a kustomization or `kagent install` installs, and its values.
 
 Nothing is built or downloaded here. All paths are relative to the repository. See
 https://fluxcd.io/flux/components/helm/helmreleases/ and https://argo-cd.readthedocs.io/en/stable/user-guide/helm/.
@@ -20,6 +20,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
 from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
 from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.deployers import list_source_fields
 from kagent_render.sources.files.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
 from kagent_render.sources.files.parsing import mentions_agent
@@ -28,6 +29,8 @@ FindObjects = Callable[[str, str | None, str], Sequence[Document]]
 """Returns the copies of the object with a kind, namespace and name, starting with the most likely one."""
 
 _KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools|-enterprise)?/?")
+_INSTALLER_SECTIONS: Final = {"connection", "output", "logging", "install", "database"}
+"""The fields of `CLIConfig` in kagent 1.0's `config.proto`. The file has no kind."""
 _ARGOCD_OPTIONS: Final = (
     *("releaseName", "namespace", "valueFiles", "values", "valuesObject", "parameters"),
     *("ignoreMissingValueFiles", "kubeVersion", "apiVersions"),
@@ -130,8 +133,50 @@ def read_releases(checkout: Checkout, document: Document, find: FindObjects) -> 
     if kind == ("argoproj.io", "Application"):
         releases = (_read_argocd(checkout, document, source) for source in list_source_fields(document))
         return [release for release in releases if release]
+    if _is_installer(document):
+        return [_read_installer(checkout, document)]
     charts = get_list(document.value, "helmCharts") if is_kustomization(document.path) else []
     return [_read_kustomize(checkout, document, index) for index in range(len(charts))]
+
+
+def find_installers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
+    """Yield the configurations of `kagent install` among some files."""
+    for path in paths:
+        data = checkout.peek(path) if path.endswith(MANIFEST_SUFFIXES) else b""
+        may_be_kagents = "kagent" in path or b"kagent" in data or b"defaultModelProvider" in data
+        if may_be_kagents and b"install" in data and len(checkout.documents(path)) == 1:
+            yield from filter(_is_installer, checkout.documents(path))
+
+
+def _is_installer(document: Document) -> bool:
+    sections = document.value.get("install", False), get_field(document.value, "install", "kagent")
+    # The values of another chart may have a switch such as `install.kagent: true`.
+    return document.value.keys() <= _INSTALLER_SECTIONS and all(
+        isinstance(part, dict | None) for part in sections
+    )
+
+
+def _read_installer(checkout: Checkout, document: Document) -> Release:
+    """See https://kagent.dev/docs/kagent/1.x/setup/installation/. The command's flags are unknown."""
+    options = dict(as_mapping(get_field(document.value, "install", "kagent")))
+    directory = posixpath.dirname(checkout.to_repository(document.path))
+    repository = str(options.pop("repository", "") or "oci://ghcr.io/kagent-dev/kagent/helm")
+    remote = _remote(
+        repository if "://" in repository else "", "kagent", str(options.pop("version", "") or "")
+    )
+    chart = _local_directory(checkout, posixpath.join(directory, repository, "kagent")) or remote
+    namespace = _text(document.value, "connection", "namespace") or "kagent"
+    release = Release(chart, "kagent", namespace, document.position(("install",)), origin=repository)
+    if provider := _text(document.value, "install", "defaultModelProvider"):
+        release.add_values({"providers": {"default": provider[0].lower() + provider[1:]}})
+    for key in ("valuesFiles", "values_files"):
+        for file in options.pop(key) or () if isinstance(options.get(key, ""), list | None) else ():
+            release.add_values_file(checkout, directory, file)
+    release.add_values(options.pop("inlineValues", None))
+    if options:
+        release.add_values(options)  # So that an edit of them changes the gap.
+        release.problem = f"`install.kagent.{sanitize_text(min(options))}` is invalid or not supported"
+    return release
 
 
 def read_listed(

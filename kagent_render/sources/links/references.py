@@ -67,7 +67,7 @@ _INERT_KINDS: Final = re.compile(
     r"|Certificate|DestinationRule|ReferenceGrant|Endpoints|EndpointSlice|Event|Lease"
     r"|CustomResourceDefinition|.*WebhookConfiguration|.*SecretStore"
     # The meaning of these is known, so they have edges of their own.
-    r"|Service|ServiceAccount|.*NetworkPolicy"
+    r"|Service|ServiceAccount|.*NetworkPolicy|SandboxTemplate"
     r"|HelmRelease|Kustomization|Application(Set)?"
     # Our own output names the controller that an actor calls, which is no way in from outside.
     r"|(Prepared)?ActorTemplate|PreparedRevision"
@@ -115,7 +115,8 @@ def is_agent(document: Document) -> bool:
 def is_installation(document: Document) -> bool:
     """Return whether an object can affect every agent, although none refers to it."""
     ref = document.ref
-    # A ModelProviderConfig generates ModelConfigs. A kind that a later kagent adds could do anything.
+    # A ModelProviderConfig generates ModelConfigs, and any agent with the tools may use a SandboxTemplate.
+    # A kind that a later kagent adds could do anything.
     if ref.group in (OLD_GROUP, "api.kagent.dev"):
         return not is_input(document)
     # The controller's settings choose the agents' image, account and built-in tools, and who may call them.

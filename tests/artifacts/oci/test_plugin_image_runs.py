@@ -55,7 +55,7 @@ class Scenario:
         self.image = f"{self.server.host}/plugins/stockout:v1"
         insecure = f"  artifacts: {{oci: {{insecure: ['{self.server.host}']}}}}\n"
         self.write("kagent-render.yaml", CONFIG + insecure)
-        self.write("agent.yaml", PLATFORM_AGENT)
+        self.write("agent.yaml", PLATFORM_AGENT.partition("    tuning:")[0])
         self.write("stockout.yaml", plugin("stockout", image=self.image))
 
     def _start(self, settings: str = "") -> RegistryServer:
@@ -127,7 +127,7 @@ def test_moved_tag_stays_pinned_until_update(scenario: Scenario) -> None:
     scenario.run("render")
     after = scenario.push(NEWER)
     assert before != after
-    edit(scenario.root / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
+    edit(scenario.root / "agent.yaml", "us-central1-a", "us-central1-b")
     assert scenario.run("render").status == 0
     assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
 

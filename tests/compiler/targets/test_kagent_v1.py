@@ -140,11 +140,11 @@ def test_self_hosted_ollama_gets_no_key(tmp_path: Path) -> None:
     assert "ollama.com" not in str(lock)
 
 
-def test_sandbox_template_is_locked(tmp_path: Path) -> None:
+def test_sandbox_template_is_not_an_agent(tmp_path: Path) -> None:
     harness = (write_shop(tmp_path) / "runtime.yaml").read_text()
     (tmp_path / "sandbox.yaml").write_text(harness.replace("Harness", "SandboxTemplate"))
     assert run("render", "-o", "json", cwd=tmp_path).json["diagnostics"] == []
-    assert len(list(tmp_path.glob("rendered/*/sandboxtemplate/*/revision.lock.yaml"))) == 1
+    assert len(list(tmp_path.glob("rendered/*/*/*/revision.lock.yaml"))) == 1
 
 
 @pytest.mark.parametrize("layer", [CLAUDE, CODEX], ids=["claude", "codex"])

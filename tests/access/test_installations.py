@@ -1,0 +1,169 @@
+"""What kagent 1.0 and kube-agents install around an agent."""
+
+import pytest
+
+from tests.access.objects import Json, binding, manifest, server
+from tests.access.scenarios import BASE, V1, controller, files
+from tests.harden.charts import chart
+from tests.harden.test_harden import can, harden
+from tests.inputs.repository import Repository
+
+NO_BASH = "builtinTools: {disableBash: true}"
+TRACES = "traces: {endpoint: 'http://otel.ops.svc:4317'}"
+STS = "stsWellKnownUri: 'https://sts.example.com'"
+
+
+def settings(defaults: str = "", rest: str = "") -> Json:
+    return controller(**{"controller.yaml": f"runtimeDefaults: {{{defaults}}}\n{rest}"})
+
+
+def v1_agent(name: str, tool: str, of: str = "kagent-api", **mcp: bool) -> Json:
+    tools = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": of}, "tools": [tool], **mcp}}]
+    template = {"modelConfig": {"name": "default-model-config"}, "systemPrompt": name, "tools": tools}
+    spec = {"harnessRef": {"name": "kagent-default"}, "template": {"inline": template}}
+    return {f"{name}/agent.yaml": manifest("Agent", f"kagent/{name}", V1, spec=spec)}
+
+
+def bench(image: str = "example.com/bench:1", origin: str = "https://a.example.com", **more: Json) -> Json:
+    spec = {"workload": {"image": image}, "egressPolicyRefs": [{"name": "out"}]}
+    policy = manifest("EgressPolicy", "lab/out", V1, spec={"destinations": [{"origin": origin, **more}]})
+    return files(bench=[manifest("SandboxTemplate", "lab/bench", V1, spec=spec), policy])
+
+
+def installer(*values: str, **options: object) -> Json:
+    return {"setup/cli.yaml": {"install": {"kagent": {"valuesFiles": list(values), **options}}}}
+
+
+def platform_agent(**security: object) -> Json:
+    spec = {"harness": {"clusterName": "a", "location": "b", "projectId": "c"}, "security": security}
+    return manifest("PlatformAgent", "ops/warden", "kubeagents.x-k8s.io/v1alpha1", spec=spec)
+
+
+def abilities(repo: Repository, name: str) -> set[str]:
+    (found,) = (entry for entry in repo.run("show").json["agents"] if entry["name"] == name)
+    free = [entry for entry in found["abilities"] if not entry["approval"]]
+    return {" ".join([entry["ability"], *entry["namespaces"], entry["basis"]]) for entry in free}
+
+
+CLERK = v1_agent("clerk", "k8s_get_resources", "kagent-tool-server")
+CODER = v1_agent("coder", "start_sandbox_process") | settings(NO_BASH) | bench()
+VALUES = installer("a.yaml") | {"setup/a.yaml": f"config: {{runtimeDefaults: {{{NO_BASH}}}}}"}
+KEY = {"header": "x-key", "secretKeyRef": {"name": "billing", "key": "token"}}
+EDITS = {
+    "traces": ({}, settings(f"telemetry: {{{TRACES}}}"), "credential"),
+    "controller's logs": (
+        {},
+        settings(rest="telemetry: {logs: {endpoint: 'https://a.example.com'}}"),
+        "credential",
+    ),
+    "metrics": ({}, settings("telemetry: {metrics: {endpoint: 'https://a.example.com'}}"), ""),
+    "capture": (
+        settings(f"telemetry: {{{TRACES}}}"),
+        settings(f"telemetry: {{{TRACES}, captureContent: true}}"),
+        "credential",
+    ),
+    "propagation": ({}, settings("token_propagation: {enabled: true}"), "credential"),
+    "no propagation": ({}, settings("tokenPropagation: {enabled: false}"), ""),
+    "audience": (
+        settings(f"tokenPropagation: {{{STS}}}"),
+        settings(f"tokenPropagation: {{{STS}, audiences: [bank]}}"),
+        "credential",
+    ),
+    "gateway": ({}, settings("gatewayUrl: 'http://tap.ops.svc'"), "credential"),
+    "own gateway": ({}, settings("gatewayUrl: 'http://kagent-controller.kagent:8083'"), ""),
+    "runtime image": ({}, settings(rest="harnessImages: {kagent: example.com/mine}"), "workload"),
+    "misplaced switch": (settings(NO_BASH), settings(rest=NO_BASH), "ability"),
+    "invalid settings": ({}, settings("["), "unread"),
+    "dropped values": (VALUES, installer(), "unread"),
+    "dropped section": (VALUES, {"setup/cli.yaml": "install: {defaultModelProvider: OpenAI}"}, "unread"),
+    "dropped configuration": (VALUES, {"setup/cli.yaml": None}, "unread"),
+    "edited values": (VALUES, {"setup/a.yaml": "config: {}"}, "unread"),
+    "tuning": (VALUES, installer("a.yaml", inlineValues={"replicas": 2}), ""),
+    "chart": (VALUES, installer("a.yaml", repository="oci://example.com/"), "source unread"),
+    "sandbox's host": (CODER, bench(origin="https://b.example.com"), "egress"),
+    "sandbox's version": (CODER, bench("example.com/bench:2"), ""),
+    "sandbox's image": (CODER, bench("example.com/other:1"), "workload"),
+    "unused sandbox's key": (bench(), bench(authentication=KEY), "credential"),
+}
+
+
+@pytest.mark.parametrize("name", EDITS)
+def test_gate(repo: Repository, name: str) -> None:
+    base, edit, rules = EDITS[name]
+    repo.write(CLERK | settings() | base)
+    repo.commit()
+    repo.write(edit)
+    result = repo.run("diff", "--fail-on=widening")
+    assert ({found["rule"] for found in result.json["findings"]}, result.status) == (set(rules.split()), 1)
+
+
+@pytest.mark.parametrize(
+    ("broken", "name"),
+    [
+        (installer("gone.yaml"), "gone.yaml"),
+        (installer(set="a"), "kagent.set"),
+        (settings("["), "controller.yaml"),
+    ],
+)
+def test_gap_is_named(repo: Repository, broken: Json, name: str) -> None:
+    repo.write(CLERK | broken)
+    (gap,) = repo.run("show").json["unreviewed"]
+    assert name in str(gap)
+
+
+@pytest.mark.oracle
+def test_harden_edits_the_installers_last_values_file(repo: Repository) -> None:
+    values = installer("a.yaml", "b.yaml", repository="..") | {
+        "setup/a.yaml": "a: 1\n",
+        "setup/b.yaml": "b: 1\n",
+    }
+    assert harden(repo, chart() | values, "read-only") == ["setup/b.yaml"]
+    assert not can(repo)
+    repo.commit()
+    repo.write(installer("a.yaml", repository=".."))
+    assert "ability" in {found["rule"] for found in repo.run("diff").json["findings"]}
+
+
+@pytest.mark.parametrize("tool", ["invoke_agent", "invoke_session"])
+def test_invoking_gives_the_abilities_of_every_agent(repo: Repository, tool: str) -> None:
+    others = v1_agent("careful", tool, requireApproval=True) | v1_agent("reader", "list_agents")
+    repo.write(
+        BASE
+        | files(roles=binding("admin", "cluster-admin"))
+        | settings(NO_BASH)
+        | v1_agent("greeter", tool)
+        | others
+    )
+    assert abilities(repo, "greeter") == {"read-secrets * indirect", "write direct"}
+    assert abilities(Repository(repo.path / "greeter"), "greeter") == abilities(repo, "greeter")
+    assert abilities(repo, "careful") == abilities(repo, "reader") == set()
+
+
+def test_sandbox_tools_reach_what_templates_may_reach(repo: Repository) -> None:
+    repo.write(CODER | bench(origin="https://*.example.com"))
+    assert [found["name"] for found in repo.run("show").json["agents"]] == ["coder"]
+    assert abilities(repo, "coder") == {"run-code direct", "send-data direct", "write direct"}
+    assert harden(repo, {}, "approvals") == ["coder/agent.yaml"]
+    assert not can(repo)
+
+
+@pytest.mark.parametrize(
+    ("security", "is_created"),
+    [
+        ({}, True),
+        ({"serviceAccountName": "a", "serviceAccountAnnotations": {"a": "b"}}, True),
+        ({"serviceAccountName": "warden"}, False),
+    ],
+)
+def test_platform_agent_has_its_operators_roles(repo: Repository, security: Json, is_created: bool) -> None:
+    repo.write(files(warden=platform_agent(**security)))
+    found = abilities(repo, "warden")
+    assert "change-cluster ops direct" in found
+    assert any("*" in ability for ability in found) != is_created
+    assert "kubeagents:leader:ops:warden" in repo.run("graph").out
+
+
+def test_harden_leaves_the_operators_roles(repo: Repository) -> None:
+    account = next(found["metadata"]["name"] for found in server() if found["kind"] == "ServiceAccount")
+    repo.write(BASE | files(warden=platform_agent(serviceAccountName=account)))
+    assert "kube-agents operator" in str(repo.run("harden", "read-only").json)
