@@ -119,7 +119,7 @@ def _list_rows(agents: Sequence[_Json]) -> list[list[str]]:
 
 
 def _format_legend(rows: Sequence[list[str]]) -> str:
-    cells = " ".join(cell for row in rows for cell in (row[0][-1], *row[1:]))
+    cells = " ".join(name[-1] + "".join(values) for name, *values in rows)
     return "  ".join(text for mark, text in _LEGEND.items() if mark in cells)
 
 
@@ -134,7 +134,12 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
     """Return what to say under labels such as Login and Entrances. The text is untrusted."""
     logins: dict[str, list[str]] = {}
     entrances: dict[tuple[bool, bool, str], list[str]] = {}
+    ignored: dict[str, list[str]] = {}
+    shells = []
     for installation in installations:
+        shells += installation["shells"]
+        for entry in installation["ignoredValues"]:
+            ignored.setdefault(entry["path"], []).append(entry["value"])
         logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
         for entrance in installation["entrances"]:
             text = f"{entrance['way']} → {entrance['service']}: {format_checks(entrance['guards'])}"
@@ -145,7 +150,6 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
         return text if len(names) >= len(installations) else f"{text} in {format_names(names)}"
 
     login = [locate(_LOGINS.get(mode, mode), names) for mode, names in sorted(logins.items())]
-    shells = [shell for installation in installations for shell in installation["shells"]]
     shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none built in"
     if any(shell["harness"] for shell in shells):
         shell += "; a kagent 1.0 shell bypasses tool lists and approvals"
@@ -154,9 +158,6 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
         for (lacks_deployer, _, way), names in sorted(entrances.items())
     ]
     rows = {"Login": login, "Shell": [shell], "Entrances": ways or ["none found"]}
-    ignored: dict[str, list[str]] = {}
-    for entry in (entry for installation in installations for entry in installation["ignoredValues"]):
-        ignored.setdefault(entry["path"], []).append(entry["value"])
     for path, values in ignored.items():
         text = (
             f"kagent's chart ignores {format_names(values)} ({path}); see `helm show values` for its switches"

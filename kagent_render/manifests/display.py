@@ -30,6 +30,12 @@ _PUBLIC_NAME: Final = re.compile(
     r"|timeout|interval|user|selector|operator|effect|(?<![a-z])(tz|op|from|with|[fny]))(e?s)?$"
 )
 """Matches the names, even there, of the settings that select or name something."""
+_USUALLY_PUBLIC_NAME: Final = re.compile(
+    r"(?i)(deployment|module|property|env(ironment)?|location|zone|cluster|service|runtime|backend|strategy"
+    r"|scheme|method|bucket|database|site|org|owner|repo|url|(channel|user|project)(_?id)?|prefix|suffix|label|instance|effort|^-m)s?$"
+)
+"""Matches more such names, unless another part of them is sensitive, as in `WEBHOOK_URL`."""
+_FILE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)")
 _SECRET_REFERENCE: Final = re.compile(
     r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
 )
@@ -78,7 +84,9 @@ def hide_values(value: Any, path: Sequence[str]) -> Any:
     if name in ("value", "default") and path[1:] and path[-2] != "providers":
         name = path[-2]
     elif _SECRET_REFERENCE.fullmatch(name) and (
-        name.lower() not in ("key", "secretkey") or not is_free_form or path[-2].endswith(("Ref", "From"))
+        name.lower() not in ("key", "secretkey")
+        or not is_free_form
+        or re.search(r"(Ref|From|spec/data(/\d+)?)$", "/".join(path[:-1]))
     ):
         name = "name"
     text = _hide_text(name, str(value), is_free_form=is_free_form)
@@ -106,7 +114,7 @@ def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
         return HIDDEN
     if re.search(r"(?i)(image|digest|commit|tag|revision|oci|refs?|version(id)?)$", name):
         is_shown = bool(re.fullmatch(r"[\w./:${}*^~<>= +-]+(@sha256:\w+)?", text))
-    elif is_public and _is_name(text):
+    elif (is_public or _USUALLY_PUBLIC_NAME.search(name) or _FILE.fullmatch(text)) and _is_name(text):
         is_shown = True
     else:
         is_plain = all(map(_WORD.fullmatch, re.split(r"[-_.:/, *]|^@|@(?=\d|latest)|==(?=\d)|\$\{|\}", text)))

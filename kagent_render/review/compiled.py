@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 from kagent_render.access.hidden import list_hidden_runs, reveal
@@ -36,11 +37,9 @@ def compare_pins(old: Profile | None, new: Profile | None) -> Iterator[Change]:
         if definition:
             yield from compare_values(COMPILED, before.get(tool), definition, ("pins", *tool))
     # Without its pin, a server can add or redefine tools with no review. It may have been renamed too.
-    pinned = (
-        {key for server in old.servers if server.pin for key in (server.name, server.address)}
-        if old
-        else set()
-    )
+    pinned = set[str | None]()
+    for server in old.servers if old else ():
+        pinned.update((server.name, server.address) if server.pin else ())
     for server in new.servers if new else ():
         if not server.pin and pinned & {server.name, server.address}:
             yield Change("edit", f"ToolPin {server.name}", ChangeKind.REMOVED)
@@ -107,7 +106,7 @@ def _read_lock(lock: Lock | AgentLock | None) -> dict[str, Any]:
     tools = sorted({tool for boundary in lock.boundaries for tool in boundary.builtin_tools})
     if tools and lock.harness.variant == "claude":  # kagent's own runtime for Claude ignores tool lists.
         tools.insert(0, "all tools of its servers")
-    skills = [skill for artifact in lock.artifacts for skill in artifact.skills]
+    skills = chain.from_iterable(artifact.skills for artifact in lock.artifacts)
     return {
         "target": lock.target,
         "image": lock.harness.image if lock.boundaries else None,  # kagent 0.x has it in the manifest.
@@ -134,8 +133,10 @@ def _read_skill(agent: AgentVersion | None, name: str, digest: str | None) -> Pa
     if not (agent and agent.project.preparation and (config := agent.project.root.config)):
         return None
     options = replace(agent.side.options, offline=True)
-    trees = [outcome.graph.tree for outcome in agent.project.preparation.pairs if outcome.pair == agent.owner]
-    for node in (node for tree in trees if tree for node in tree.nodes):
+    tree = next(
+        (found.graph.tree for found in agent.project.preparation.pairs if found.pair == agent.owner), None
+    )
+    for node in tree.nodes if tree else ():
         for skill, source, directory in list_skills(node.template):
             if f"{node.path}/{skill}".lstrip("/") != name:
                 continue
