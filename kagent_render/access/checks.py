@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from kagent_render.access.environments import Environment
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.manifests.objects import get_field, get_list, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.sources.links.routes import LOGIN_PROXY, list_programs
 
 ADDRESS_ANNOTATION: Final = r"((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
@@ -56,7 +56,10 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
             found += ((check, hop) for check in _read_own_checks(hop))
 
     # The filters of a route's other rules do not see this request.
-    rule = replace(hops[0], value={**hops[0].value, "spec": request.rule})
+    rule = replace(
+        hops[0],
+        value={**hops[0].value, "spec": {**request.rule, "tls": get_field(hops[0].value, "spec", "tls")}},
+    )
     for middleware in environment.graph.list_middleware(rule):
         if all(_may_read(proxy, middleware.ref.group) for proxy in (hops[0], *request.gateways)):
             found += ((check, middleware) for check in _read_features(middleware.value.get("spec")))
@@ -68,7 +71,8 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
         policies = _list_policies(environment, hop, request)
         # Behind a proxy, the mesh sees the certificate and the address of that proxy.
         is_edge = hop in request.gateways or hops[0].ref.kind == "Service"
-        found += _read_istio_checks(policies, request.host, is_edge=is_edge)
+        if policies and {"false", "none"}.isdisjoint(read_mesh_switches(hop).values()):
+            found += _read_istio_checks(policies, request.host, is_edge=is_edge)
         for policy in policies:
             # In Envoy Gateway, a route's policy replaces that of its Gateway.
             is_replaced = policy.ref.kind == "SecurityPolicy" and any(
@@ -114,6 +118,17 @@ def _list_policies(environment: Environment, hop: Document, request: Request) ->
         ):
             policies.append(policy)
     return policies
+
+
+def read_mesh_switches(document: Document) -> dict[str, str]:
+    """Return the labels and annotations that take an object out of Istio's mesh, or choose its waypoint."""
+    switches = {}
+    for at, text in walk_fields(document.value):
+        if re.search(
+            r"istio\.io/(inject=false|dataplane-mode=none|use-waypoint=|excludeInbound)", f"{at[-1]}={text}"
+        ):
+            switches[str(at[-1])] = text
+    return switches
 
 
 def is_dry_run(policy: Document) -> bool:
@@ -167,7 +182,7 @@ def _read_features(spec: object) -> Iterator[str]:
             yield from _read_features(options)
         elif _LOGIN_FIELD.fullmatch(key):
             yield "a login"
-        elif key == "clientValidation":
+        elif key == "clientValidation" or options.get("clientAuthType") == "RequireAndVerifyClientCert":
             yield "mutual TLS"
         elif key in ("ipAllowList", "ipWhiteList") and _limits_addresses(options.get("sourceRange")):
             yield "an address list"

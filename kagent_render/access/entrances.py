@@ -11,7 +11,13 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from kagent_render.access.checks import ADDRESS_ANNOTATION, Request, is_dry_run, list_checks
+from kagent_render.access.checks import (
+    ADDRESS_ANNOTATION,
+    Request,
+    is_dry_run,
+    list_checks,
+    read_mesh_switches,
+)
 from kagent_render.access.environments import Environment
 from kagent_render.access.pods import Setting, read_pod
 from kagent_render.access.steps import Restriction, Step, freeze, step_at
@@ -32,7 +38,7 @@ from kagent_render.sources.links.routes import (
 _RESTRICTION_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
     r"|snippet|internal|scheme|github.(org|team|user)|gatewayClass"
-    r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted"
+    r"|load-balancer-type|backend-config|security-group|email.domain|provider|trusted|(google|gitlab|keycloak).group"
 )
 """Matches the annotations and proxy settings that may decide who gets in."""
 _ALLOWED_ADDRESSES: Final = re.compile(f"loadBalancerSourceRanges|annotation .*/{ADDRESS_ANNOTATION}")
@@ -41,6 +47,8 @@ _BYPASS: Final = re.compile(
     r"(?is)[^=]*(skip.auth|trusted.ip|satisfy|enable-global-auth|funnel).*|.*=internet-facing"
 )
 """Matches `NAME=VALUE` for those that let more callers in, so that adding one is a new way in."""
+_ADMISSION: Final = re.compile(r"(?i)email.domain|emails.file|jwt|audience|htpasswd|insecure|github.user")
+"""Matches the options of a login proxy of which each further one admits more users."""
 _ROUTINE_FEATURE: Final = re.compile(
     r"(?i)target.*|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
     r"|compress(ion)?|tcpKeepalive|healthCheck|connection|loadBalancer|circuitBreaker"
@@ -279,7 +287,8 @@ def _list_rules(
             rules += get_list(rule, "http", "paths") or [rule]
     rules = [rule for rule in rules if re.search(rf'"{re.escape(backend)}[".]', freeze(rule))]
     for rule in rules or [route.value.get("spec")]:
-        matches = re.findall(r"Path\w*\(`(.*?)`", str(get_field(rule, "match")))  # Traefik's form
+        condition = str(get_field(rule, "match"))  # Traefik's form
+        matches = re.findall(r"Path\w*\(`(.*?)`", condition)
         for match in get_list(rule, "matches") + get_list(rule, "match"):
             matches.append(
                 get_field(match, "path", "value") or next(walk_strings(get_field(match, "uri")), "")
@@ -298,6 +307,8 @@ def _list_rules(
             name = str(get_field(entry, "name") or "externalAuth")
             shown = step._replace(text=f"the filter {name}")
             restrictions.add(Restriction(freeze(entry), shown))
+        if re.search(r"ClientIP|Header", condition):
+            restrictions.add(Restriction(condition, step._replace(text=f"the match of {step.text}")))
         if listeners and all(listeners):
             shown = step._replace(text=f"the listener of {step.text}")
             restrictions.add(Restriction(frozenset(map(str, listeners)), shown))
@@ -333,7 +344,12 @@ def read_restrictions(
     """Return what restricts the requests that pass through some objects, and the policies that may."""
     restrictions = set()
     for hop in dict.fromkeys(hops):
-        for name, value, step in _list_settings(hop, environment):
+        settings = list(_list_settings(hop, environment))
+        if settings and pod_template(hop):
+            admitted = sorted(f"{name}={value}" for name, value, _ in settings if _ADMISSION.search(name))
+            step = settings[0].step._replace(text=f"the list of users of {settings[0].step.text}")
+            restrictions.add(Restriction("admitted", step, freeze([_NOBODY, *admitted])))
+        for name, value, step in settings:
             shown = step._replace(text=f"{re.sub(r'[^ ]*/', '', name)} of {step.text}")
             if _ALLOWED_ADDRESSES.fullmatch(name):
                 # A route can have two Gateways, and the short list of one does not guard the other.
@@ -366,6 +382,8 @@ def _group_policies(
         policies = [policy for policy in environment.graph.list_restrictions(hop) if policy not in ignored]
         name = f"Gateway {hop.ref.name}" if hop.ref.kind == "Gateway" else hop.ref.kind
         name = "Pods" if describe_pods(hop) else name
+        if policies and (switches := read_mesh_switches(hop)):
+            name += freeze(switches)
         yield name, policies
         # An example in `docs/`, or another application's policy, must not make up for a weaker real one.
         certain = []

@@ -1,6 +1,7 @@
-"""Decide which values of a manifest may be printed. `diff`, its findings and `show` all use `hide_values`.
+"""Decide which values of a manifest may be printed. `diff` and `show` use `hide_values`.
 
-A password can be any text under any name, so this lists what may be shown, and hides the rest.
+A password can be any text under any name, so this lists what may be shown, and hides the rest. Prose is the
+exception: a reviewer must read it, so it loses only the lines that have a recognizable credential.
 """
 
 from __future__ import annotations
@@ -23,34 +24,41 @@ _FREE_FORM: Final = re.compile(
     r"(?i).*(env|headers(From)?|attributes|credentials|secrets|auth)|(string|binary)?data|values\w*|config|parameters|patch"
 )
 """Matches the fields in which the owner invents the keys, so that no schema says what a value is."""
+_POINTER_NAME: Final = re.compile(
+    r"(?i)(name|namespace|ref|file|path|dir|mode|type|provider|host|endpoint|(?<!pass)port|policy|image|timeout)s?$"
+)
+"""Matches the names that say where or what a credential is, as `TOKEN_FILE` does, and so do not hold one."""
 _PUBLIC_NAME: Final = re.compile(
-    r"(?i)(name|namespace|override|kind|type|class|version|revision|branch|tag|image|repository|registry|chart"
-    r"|model(config|_?id)?|provider|default|region|mode|level|format|protocol|transport|policy|host|domain|port"
-    r"|endpoint|address|path|dir|file|ref|resource|component|source|tool(set)?|verb|group|role|size|cpu|memory"
-    r"|timeout|interval|user|selector|operator|effect|(?<![a-z])(tz|op|from|with|[fny]))(e?s)?$"
+    r"(?i)(override|kind|class|version|revision|branch|tag|repo(sitory)?|registry|chart|default|region|level"
+    r"|format|protocol|domain|address|component|source|tool(set)?|verb|group|role|size|cpu|memory|interval"
+    r"|selector|operator|effect|deployment|module|property|env(ironment)?|location|zone|cluster|service|runtime"
+    r"|backend|strategy|scheme|method|bucket|database|site|org|owner|url|prefix|suffix|label|instance|effort"
+    r"|modelconfig|(model|channel|user|project)(_?id)?|(?<![a-z])(tz|op|from|with)|^-[fmny])(e?s)?$"
 )
-"""Matches the names, even there, of the settings that select or name something."""
-_USUALLY_PUBLIC_NAME: Final = re.compile(
-    r"(?i)(deployment|module|property|env(ironment)?|location|zone|cluster|service|runtime|backend|strategy"
-    r"|scheme|method|bucket|database|site|org|owner|repo|url|(channel|user|project)(_?id)?|prefix|suffix|label|instance|effort|^-m)s?$"
-)
-"""Matches more such names, unless another part of them is sensitive, as in `WEBHOOK_URL`."""
+"""Matches the settings that select or name something, unless they are also sensitive, like `WEBHOOK_URL`."""
 _FILE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)")
 _SECRET_REFERENCE: Final = re.compile(
     r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
 )
 _SENSITIVE_NAME: Final = re.compile(
     r"(?i)key|token(?!s|_?(limit|thresh))|(?<!max)(?<!max[-_])(?<!put)(?<!ion)tokens|pass|pw|secret|cred|auth|cookie|salt"
-    r"|dsn|webhook|bearer|(?<![a-z])(pat|pin)$"
+    r"|dsn|webhook|bearer|(?<![a-z])(pat|pin)$|^-p$"
+)
+"""Matches the names of credentials, but not counts such as `maxTokens`, `outputTokens` or `tokenLimit`."""
+_LABELED_SECRET: Final = re.compile(
+    r"(?i)(bearer|password|secret|token|api.?key)\W{1,4}(?=[a-z]*\d)[a-z\d]{16}"
 )
 _CONSTANT: Final = re.compile(
     r"(?i)true|false|null|yes|no|on|off|none|all|auto|enabled|disabled|allow|deny|trace|debug|info|warn|error|\*|…|"
     r"|(?-i:\$[{(]?[A-Z_.]+[)}]?)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
 )
+"""Matches switches, log levels and references to variables, which are safe under any name."""
 _QUANTITY: Final = re.compile(r"-?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
+"""Matches a small number with its unit, a version or a network."""
 _WORD: Final = re.compile(
     r"[a-z]{0,20}([A-Z]{1,8}[a-z]{2,15})*[A-Z]{0,12}s?|\d{1,12}|[a-zA-Z0-9]{1,4}|v\d(alpha|beta)\d|oauth2"
 )
+"""Matches a part of a name that a person wrote, such as `readOnly` or `v1beta1`, unlike a random one."""
 _URL: Final = re.compile(r"(\w+://)(\S*@(?!sha256:))?([\w.${}()*-]+(?::\d+)?)(/[^\s?#;]*)?([?#;]\S*)?")
 
 
@@ -88,7 +96,7 @@ def hide_values(value: Any, path: Sequence[str]) -> Any:
         or not is_free_form
         or re.search(r"(Ref|From|spec/data(/\d+)?)$", "/".join(path[:-1]))
     ):
-        name = "name"
+        name = "secretName"  # It only says which Secret, or which of its keys.
     text = _hide_text(name, str(value), is_free_form=is_free_form)
     return value if text == str(value) else text
 
@@ -99,8 +107,8 @@ def format_command(words: Sequence[str]) -> str:
 
 
 def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
-    is_public = bool(_PUBLIC_NAME.search(name))
-    is_sensitive = not is_public and bool(_SENSITIVE_NAME.search(name.rpartition("/")[2]))
+    is_pointer = bool(_POINTER_NAME.search(name))
+    is_sensitive = not is_pointer and bool(_SENSITIVE_NAME.search(name.rpartition("/")[2]))
     if url := _URL.fullmatch(text):
         scheme, user, host, path, query = url.groups("")
         # The path of a webhook or of a personal MCP address is a key.
@@ -110,11 +118,14 @@ def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
         return redact_credentials("/".join([f"{scheme}{user and '…@'}{host}", *segments]) + query, HIDDEN)
     if _CONSTANT.fullmatch(text):
         return text
-    if is_sensitive or looks_like_credential("", text):
+    is_login = (
+        ":" in text and re.search("(?i)user|database", name.rpartition(".")[2]) and not is_pointer
+    )  # `bob:PASSWORD`
+    if is_sensitive or is_login or looks_like_credential("", text):
         return HIDDEN
     if re.search(r"(?i)(image|digest|commit|tag|revision|oci|refs?|version(id)?)$", name):
         is_shown = bool(re.fullmatch(r"[\w./:${}*^~<>= +-]+(@sha256:\w+)?", text))
-    elif (is_public or _USUALLY_PUBLIC_NAME.search(name) or _FILE.fullmatch(text)) and _is_name(text):
+    elif (is_pointer or _PUBLIC_NAME.search(name) or _FILE.fullmatch(text)) and _is_name(text):
         is_shown = True
     else:
         is_plain = all(map(_WORD.fullmatch, re.split(r"[-_.:/, *]|^@|@(?=\d|latest)|==(?=\d)|\$\{|\}", text)))
@@ -124,7 +135,7 @@ def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
 
 def _is_name(text: str) -> bool:
     """Return whether a text is one name, address or path, or a list of those, with no random part."""
-    is_token = re.fullmatch(r"@?[\w.:/,*${}()~…-]*(@[\d.]+|@latest)?", text)
+    is_token = re.fullmatch(r"(?!.*[\da-f]{8}(-[\da-f]{4}){3})@?[\w.:/,*${}()~…-]*(@[\d.]+|@latest)?", text)
     return bool(is_token) and all(
         len(part) < 12 or _WORD.fullmatch(part) for part in re.split(r"[\W_]", text)
     )
@@ -148,7 +159,9 @@ def _hide_arguments(words: Sequence[str]) -> Iterator[str]:
             option = word
         else:
             # A phrase may be a header or a script, and `user:password` is no package.
-            is_opaque = bool(option or re.search(r"^-|[\s:]", word) or {"echo", "printf"} & set(words))
+            is_opaque = bool(
+                option or re.search(r"^-|[\s:]", word) or {"echo", "printf", "htpasswd"} & set(words)
+            )
             yield _hide_text(option, word, is_free_form=is_opaque)
             option = option if _SENSITIVE_NAME.search(option) or option in ("-H", "--header") else ""
 
@@ -158,5 +171,9 @@ def _hide_lines(lines: Sequence[str]) -> Iterator[str]:
     in_private_key = False
     for line in lines:
         in_private_key = in_private_key or ("-----BEGIN" in line and "PRIVATE KEY" in line)
-        yield HIDDEN_LINE if in_private_key or looks_like_credential("", line) else line
+        yield (
+            HIDDEN_LINE
+            if in_private_key or looks_like_credential("", line) or _LABELED_SECRET.search(line)
+            else line
+        )
         in_private_key = in_private_key and "-----END" not in line

@@ -53,7 +53,7 @@ _RENAMED_KINDS: Final = {
         "",
     ),
 }
-"""The kinds whose content says all that they do, unlike a Secret, and the fields that name them."""
+"""The kinds whose content says all that they do, unlike a Secret, and any field that names them."""
 
 
 class Copy(NamedTuple):
@@ -136,7 +136,7 @@ class ObjectComparer:
             if before and after:
                 found = self._compare_pair(before, after, renames)
             else:
-                found = list(self._describe_added(after) if after else self._describe_removed(before))
+                found = list(self._describe_added(after) if after else self._describe_removed(before, new))
             if found and after and after is not pairs[0][1] and is_agent(after.document):
                 found = [replace(change, place=after.document.ref.name or "") for change in found]
             changes += found
@@ -206,7 +206,7 @@ class ObjectComparer:
             for change in describe_edit(copy.title, edit):
                 yield replace(change, note=change.note or (NEWLY_USED if is_known else ""))
 
-    def _describe_removed(self, copy: Copy | None) -> Iterator[Change]:
+    def _describe_removed(self, copy: Copy | None, remaining: Sequence[Copy]) -> Iterator[Change]:
         assert copy is not None
         # If its source no longer builds, the object may remain. That source is reported as not reviewed.
         if copy.source and self._head.has_failed(copy.source):
@@ -214,9 +214,13 @@ class ObjectComparer:
         ref, twin = copy.document.ref, self._find_twin(self._head, copy)
         # Losing a policy can add access, and so can deleting the settings of a Pod that still runs.
         restricts = ref.kind.endswith(
-            ("Policy", "Authentication", "Config", "Middleware", "Namespace", "Plugin")
+            ("Policy", "Authentication", "Config", "Middleware", "Namespace", "Plugin", "Option")
         )
         restricts |= ref.kind == "ConfigMap" and not (copy.is_prompt or twin)
+        for user in remaining if ref.kind == "Secret" else ():
+            restricts |= any(
+                (found.kind, found.name) == (ref.kind, ref.name) for found in list_references(user.document)
+            )
         restricts |= copy.document.value.get("automountServiceAccountToken") is False
         effect = Effect.WIDENS if restricts and not ref.group.endswith("kagent.dev") else Effect.NARROWS
         yield Change("edit", copy.title, ChangeKind.REMOVED, effect, note="no longer in use" if twin else "")

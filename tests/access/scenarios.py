@@ -301,6 +301,24 @@ def istio_login(namespace: str, labels: Json) -> Json:
     return custom("AuthorizationPolicy", f"{namespace}/login", "security.istio.io/v1", rules=rules, **spec)
 
 
+def route_with_certificates(condition: str = "", client_auth: str = "RequireAndVerifyClientCert") -> Json:
+    routes, version = (
+        [{"match": f"Host(`a.example`){condition}", "services": [{"name": "tools"}]}],
+        "traefik.io/v1alpha1",
+    )
+    option = custom("TLSOption", "ops/mtls", version, clientAuth={"clientAuthType": client_auth})
+    return option | custom(
+        "IngressRoute", "ops/web", version, routes=routes, tls={"options": {"name": "mtls"}}
+    )
+
+
+def pod_labels(labels: Json) -> Json:
+    objects = server()
+    metadata = objects[-1]["spec"]["template"]["metadata"]
+    metadata["labels"] = metadata["labels"] | labels
+    return files(server=objects)
+
+
 def openshift_route(**spec: Any) -> Json:
     spec |= {"host": "chat.example.com", "to": {"kind": "Service", "name": "kagent-ui"}}
     return custom("Route", "kagent/ui", "route.openshift.io/v1", **spec)
@@ -1910,6 +1928,22 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
         "kagent installed": ({}, controller()),
         "login mode": (LOGIN, controller(AUTH_MODE="unsecure")),
+        "proxy admits any domain": (
+            route("kagent/oauth2-proxy") | login_proxy(),
+            login_proxy("--email-domain=*"),
+        ),
+        "client certificate optional": (
+            route_with_certificates(),
+            route_with_certificates(client_auth="NoClientCert"),
+        ),
+        "client address not matched": (
+            route_with_certificates(" && ClientIP(`10.0.0.0/8`)"),
+            route_with_certificates(),
+        ),
+        "Pods leave the mesh": (
+            istio_login("ops", {"app": "tools"}),
+            pod_labels({"sidecar.istio.io/inject": "false"}),
+        ),
         "trusted proxy removed": (LOGIN | login_proxy(), files(proxy=[])),
         "all namespaces": (hosted(), hosted(allowedNamespaces={"from": "All"})),
         "selector": (hosted(), hosted(allowedNamespaces={"from": "Selector", "selector": {}})),

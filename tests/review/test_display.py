@@ -30,6 +30,7 @@ PASSWORDS: list[dict[str, Any]] = [
     {"env": {"URL": "https://a.example/mcp?k=tulip"}},
     {"env": {"URL": "https://a.example/s/Zq7tulip2vXp9Lr4/mcp"}},
     {"env": {"SETTINGS": "login: # rotated yearly\n  tulip\n"}},
+    {"env": {"BASIC_AUTH_USERS": "tulip", "API_KEY_DEFAULT": "tulip"}, "args": ["--user", "bob:tulip"]},
     {"credentials": {"admin": "tulip"}},
 ]
 

@@ -42,6 +42,7 @@ EDITS: dict[str, tuple[Edit, str]] = {
     "edit description": (("lead.yaml", "Leads.", "Leads us."), "neutral"),
     "edit binding description": (("lead.yaml", "Doubts.", "Doubts it."), "neutral"),
     "change label": (("lead.yaml", "tier: gold", "tier: lead"), "neutral"),
+    "label for a controller": (("lead.yaml", "tier: gold", "sidecar.istio.io/inject: gold"), "widens"),
     "add tool": (("lead.yaml", "[find, open]", "[find, open, write]"), "widens"),
     "remove tool": (("lead.yaml", "[find, open]", "[find]"), "narrows"),
     "replace tool": (("lead.yaml", "[find, open]", "[find, write]"), "widens"),

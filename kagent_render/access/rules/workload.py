@@ -243,9 +243,10 @@ def _without_logging(settings: Iterable[Setting]) -> Iterator[Setting]:
 def _describe_setting(pod: Pod, name: str, value: str) -> tuple[str, str]:
     """Return a setting's `Wording.predicate`, with its value only if it is short and safe to show."""
     key = name.rpartition(" ")[2]
-    is_option = name.startswith("argument ")
-    if is_option or name == "the command":
-        shown = " ".join(hide_values([key] * is_option + value.split(), ("args",))[is_option:])
+    if name.startswith("argument "):
+        shown = hide_values(f"{key} {value}", ("args",)).partition(" ")[2]
+    elif name == "the command":
+        shown = hide_values(value, ("args",))
     else:
         shown = hide_values(value, ("env", key))
     if pod_template(pod.document) and HIDDEN not in shown and len(shown) <= 60:

@@ -310,15 +310,16 @@ class ObjectGraph(Routes):
         """Return the objects that a route's filters and annotations name."""
         # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
         annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
-        for middleware in self.select("", "Middleware"):
+        for middleware in (*self.select("", "Middleware"), *self.select("", "TLSOption")):
             if f"{middleware.ref.namespace or ''}-{middleware.ref.name}@" in annotations:
                 users.append(middleware)
         for user in users:
             for at, name in walk_fields(user.value.get("spec"), ("spec",)):
-                if at[-1] == "name" and ("extensionRef" in at or "middlewares" in at):
+                kind = "TLSOption" if at[1:3] == ("tls", "options") else "Middleware"
+                if at[-1] == "name" and ("extensionRef" in at or "middlewares" in at or kind == "TLSOption"):
                     reference = get_field(user.value, *at[:-1])
                     namespace = reference.get("namespace") or user.ref.namespace
-                    found = self.find(str(reference.get("kind") or "Middleware"), namespace, name)
+                    found = self.find(str(reference.get("kind") or kind), namespace, name)
                     users += [restriction for restriction in found if restriction not in users]
         return users[1:]
 
