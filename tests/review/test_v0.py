@@ -145,7 +145,7 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
     "variable": (
         {},
         pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
-        "secretKeyRef.name: s",
+        "A from Secret s/k",
     ),
     "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "hostPath"),
     "service account": ({}, pod(serviceAccountName="admin"), "serviceAccountName: admin"),

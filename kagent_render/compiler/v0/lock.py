@@ -9,6 +9,7 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from itertools import chain
 from typing import Any
 
 from kagent_render.common.formats.document import Document, as_mapping
@@ -52,19 +53,19 @@ def pin_agent(agent: V0Agent) -> Lock:
         bindings=tuple(
             LockedBinding(member.path, Isolation.DEDICATED, member.path, "") for member in members[1:]
         ),
-        prompts=tuple(
-            LockedPrompt(member.path, is_template, text_digest(member.prompt), member.prompt)
-            for member in members
-            if member.prompt
-            for is_template in [bool(member.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))]
-        ),
+        prompts=tuple(_pin_prompt(member) for member in members if member.prompt),
         inputs=tuple(_pin_inputs(agent)),
         pins=lock_pins(
             (member.path, use.name, use.pin) for member in members for use in member.uses if use.pin
         ),
-        artifacts=tuple(artifact for member in members for artifact in pin_skills(member)),
-        credentials=tuple(dict.fromkeys(each for member in members for each in _pin_credentials(member))),
+        artifacts=tuple(chain.from_iterable(map(pin_skills, members))),
+        credentials=tuple(dict.fromkeys(chain.from_iterable(map(_pin_credentials, members)))),
     )
+
+
+def _pin_prompt(member: Member) -> LockedPrompt:
+    is_template = bool(member.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))
+    return LockedPrompt(member.path, is_template, text_digest(member.prompt), member.prompt)
 
 
 def _describe_member(member: Member) -> LockedMember:
@@ -78,7 +79,7 @@ def _describe_member(member: Member) -> LockedMember:
             specs = [as_mapping(definition.value.get("spec")) for definition in use.definitions]
             models += [describe_model(use.name, spec, purpose) for spec in specs or [{}]]
         if use.is_server:
-            urls = [_find_url(definition) for definition in use.definitions]
+            urls = list(map(_find_url, use.definitions))
             addresses |= {(use.kind, use.name, url) for url in urls or [""]}
     approvals = list_approvals(member)
     servers = tuple(describe_server(kind, name, url, approvals) for kind, name, url in sorted(addresses))
@@ -156,8 +157,11 @@ def pin_skills(member: Member) -> Iterator[LockedArtifact]:
 
 
 def _pin_credentials(member: Member) -> Iterator[LockedCredential]:
-    for use in (use for use in member.uses if use.kind == "Secret"):
-        yield LockedCredential(member.path, _find_variable(use), use.name, use.keys[0] if use.keys else "*")
+    for use in member.uses:
+        if use.kind == "Secret":
+            yield LockedCredential(
+                member.path, _find_variable(use), use.name, use.keys[0] if use.keys else "*"
+            )
 
 
 def _find_variable(secret: Use) -> str:

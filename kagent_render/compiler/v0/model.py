@@ -64,10 +64,11 @@ class Use:
 
     def data(self, config_map: Document) -> dict[str, Any]:
         """Return the keys and values that the agent reads from the given manifest of this ConfigMap."""
-        entries = (as_mapping(config_map.value.get(block)).items() for block in ("data", "binaryData"))
-        return {
-            key: value for group in entries for key, value in group if self.keys is None or key in self.keys
+        entries = {
+            **as_mapping(config_map.value.get("data")),
+            **as_mapping(config_map.value.get("binaryData")),
         }
+        return {key: value for key, value in entries.items() if self.keys is None or key in self.keys}
 
 
 @value_class
