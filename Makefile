@@ -5,8 +5,8 @@ BIN := .venv/bin
 INSTALL := $(BIN)/uv pip install --quiet --python .venv --no-deps
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
 PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder --max-worker-restart 0
-# Integration tests often wait for other processes, so they get two workers for each core.
-WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() * 2)')
+INTEGRATION := process or server or oracle or slow
+LENGTH := $(if $(KAGENT_TEST_LONG),,and not long)
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
 	--no-emit-index-url --python-version 3.11
 PROJECT := pyproject.toml build-requirements.txt
@@ -18,7 +18,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # .ci/install puts kube-apiserver, etcd, kustomize and helm here.
 export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
-.PHONY: help demo test lint test-integration test-clients test-pods upstream-crds docs generate golden bench lock proto clean
+.PHONY: help demo test lint test-integration test-apply test-render test-long test-clients test-pods upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
@@ -45,15 +45,24 @@ lint: .venv/.ready ## Check formatting, style, package layers and types
 	$(BIN)/mypy
 
 # The unit tests save every ActorTemplate they render. The integration tests validate those against the CRD.
-test test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
+test test-apply test-render: export RENDERED_TEMPLATES_DIR := build/actortemplates
 
 test: .venv/.ready ## Run the tests that need only Python packages and git
 	rm -rf $(RENDERED_TEMPLATES_DIR)
-	$(PYTEST) -m "not (process or server or oracle or slow)"
+	$(PYTEST) --ignore-slow-suites -m "not ($(INTEGRATION)) $(LENGTH)"
+
+# These tests often wait for other processes, so both halves run at once. Each worker collects only its own half.
+test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes
+	$(MAKE) --jobs 2 --keep-going test-apply test-render
 
 # Most snapshots belong to unit tests, and reporting them as unused would take half a minute.
-test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes; TESTS=PATH selects some
-	$(PYTEST) -n $(WORKERS) --durations 30 --snapshot-disable-unused -m "process or server or oracle or slow" $(TESTS)
+test-apply: TESTS := tests/apply
+test-render: TESTS := --ignore=tests/apply
+test-apply test-render: .venv/.ready
+	$(PYTEST) --quiet --durations 15 --snapshot-disable-unused -m "($(INTEGRATION)) $(LENGTH)" $(TESTS)
+
+test-long: ## Run the unit and integration tests with more kills, generated examples and configurations
+	KAGENT_TEST_LONG=1 $(MAKE) --keep-going test test-integration
 
 test-clients: .venv/.ready ## Call an agent from Google ADK, CrewAI and other frameworks, each in its own environment
 	KAGENT_TEST_CLIENTS=1 $(BIN)/pytest tests/clients

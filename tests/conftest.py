@@ -74,6 +74,16 @@ def pytest_configure() -> None:
     os.environ.setdefault("GOGC", "300")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--ignore-slow-suites", action="store_true", help="Do not collect the slow suites.")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare `make test` the import of suites that it would only deselect."""
+    path = os.path.relpath(collection_path, config.rootpath)
+    return True if config.getoption("ignore_slow_suites") and f"{path}/".startswith(_SLOW) else None
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: not item.nodeid.startswith(_FIRST))
 

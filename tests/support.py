@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import hashlib
 import json
 import os
 import shutil
@@ -27,6 +26,11 @@ BUILD_ENVIRONMENT = dict(os.environ)
 LINUX_ONLY = pytest.mark.skipif(
     sys.platform != "linux", reason="needs /dev/full or file names that are not UTF-8"
 )
+
+
+def repeats(short: int, *, long: int) -> int:
+    """Return how many kills, faults or generated examples to try. `make test-long` tries more."""
+    return long if os.environ.get("KAGENT_TEST_LONG") else short
 
 
 def skip_or_fail(reason: str) -> None:
@@ -90,24 +94,12 @@ def go_oracle_module(oracle: str, module: str) -> Path:
 @functools.cache
 def go_program(name: str) -> Path:
     """Build `tests/oracles/<name>` and cache the binary by the digest of its sources."""
-    source = TESTS / "oracles" / name
-    digest = hashlib.sha256()
-    for path in sorted(source.iterdir()):
-        digest.update(path.name.encode() + b"\0" + path.read_bytes())
-    target = INSTALLED / f"kagent-oracle-{name}-{digest.hexdigest()[:16]}"
-    if not target.exists():
-        find_go()
-        partial = target.with_suffix(f".{os.getpid()}")
-        result = subprocess.run(
-            [TESTS / "oracles/build.sh", source, partial],
-            capture_output=True,
-            text=True,
-            env={**BUILD_ENVIRONMENT, "GOFLAGS": "-mod=mod"},
-        )
-        if result.returncode:
-            skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")
-        partial.replace(target)
-    return target
+    find_go()
+    command = [TESTS / "oracles/build.sh", TESTS / "oracles" / name]
+    result = subprocess.run(command, capture_output=True, text=True, env=BUILD_ENVIRONMENT)
+    if result.returncode:
+        skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")
+    return Path(result.stdout.strip())
 
 
 def memory_directory() -> str | None:

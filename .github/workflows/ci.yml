@@ -46,15 +46,14 @@ jobs:
 
   integration:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     strategy:
       fail-fast: false
       matrix:
-        include:
-        - tests: tests/apply
-          targets: test-integration
-        - tests: --ignore=tests/apply
-          targets: test test-integration # validates the templates that the unit tests render
+        # The long versions run weekly and before a release. test-render validates what the unit tests render.
+        targets: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.ref_type == 'tag')
+          && '["test-long"]' || '["test-apply", "test test-render"]') }}
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -71,4 +70,6 @@ jobs:
     - run: .ci/install
     - run: make upstream-crds
     # The few tests that need root are skipped here.
-    - run: make ${{ matrix.targets }} TESTS=${{ matrix.tests }}
+    - run: xargs make <<<"$TARGETS"
+      env:
+        TARGETS: ${{ matrix.targets }}

@@ -1,12 +1,15 @@
-"""What several rooms of the service are tested with."""
+"""Fixtures for all tests of kagent-apply."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import socket
+from collections.abc import Iterator, Mapping
 
 import pytest
 
+from kagent_apply.backends.local.commands import inherit_variables
 from tests import postgresql
+from tests.apply.forked_python import ForkedPython
 from tests.postgresql import PostgreSQL
 
 
@@ -15,3 +18,21 @@ def postgresql_server() -> Iterator[PostgreSQL]:
     """One PostgreSQL for all tests of a session, which none of them may kill."""
     with postgresql.running() as server:
         yield server
+
+
+def _fork_supervisor(inherited: Mapping[str, str]) -> tuple[socket.socket, ForkedPython]:
+    link, child_end = socket.socketpair()
+    with child_end:
+        module = "kagent_apply.backends.local.supervisor"
+        return link, ForkedPython(["-m", module, child_end], inherit_variables(inherited))
+
+
+@pytest.fixture(scope="module")
+def forked_supervisors() -> Iterator[None]:
+    """Spare each server in the test process from importing the runtime again.
+
+    The tests of the local backend, and those that start kagent-apply as a program, cover the real start.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("kagent_apply.backends.local.processes._launch_supervisor", _fork_supervisor)
+        yield

@@ -24,7 +24,7 @@ from tests.harden.charts import TOOLS, argocd, chart, flux
 from tests.inputs.repository import Repository, config, overlay, patch
 from tests.running import run
 from tests.sources.git_repositories import git
-from tests.support import find_program
+from tests.support import find_program, repeats
 
 OPEN = BASE | tools(TOOLS) | files(roles=ADMIN)
 CONTROLLER = controller(**{"controller.yaml": "TEXT"})["kagent.yaml"].replace("TEXT", "|\n    server: {}")
@@ -310,7 +310,7 @@ SERVERS: list[Json] = [
 
 
 @pytest.mark.slow
-@settings(max_examples=12, deadline=None)
+@settings(max_examples=repeats(5, long=12), deadline=None)
 @given(
     roles=st.lists(st.sampled_from(ROLES), min_size=1, max_size=2, unique_by=repr),
     names=st.lists(st.sampled_from(NAMES), min_size=1, unique=True),

@@ -1,5 +1,14 @@
 #!/bin/sh
-# Build the Go program in the directory $1 as the file $2.
-# These programs run for seconds and compile for minutes. Without inlining, debug data and frequent garbage collection,
-# compiling takes half as long.
-cd "$1" && CGO_ENABLED=0 GOGC=400 exec go build -buildvcs=false -gcflags='all=-l -dwarf=false' -ldflags='-s -w' -o "$2" .
+# Print the path of the Go program whose sources are in the directory $1. It is built only when they change.
+set -eu
+cd "$1"
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/kagent-gitops-tests
+program=$cache/$(basename "$PWD")-$({ go version && cat ./*; } | git hash-object --stdin)
+if [ ! -x "$program" ]; then
+  mkdir -p "$cache"
+  # These programs run for seconds and compile for minutes. Without inlining, debug data and frequent garbage
+  # collection, compiling takes half as long.
+  CGO_ENABLED=0 GOGC=400 go build -buildvcs=false -gcflags='all=-l -dwarf=false' -ldflags='-s -w' -o "$program.$$" .
+  mv "$program.$$" "$program"
+fi
+echo "$program"

@@ -22,7 +22,7 @@ from tests.properties.controller_repository import (
 )
 from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
 from tests.sources.git_repositories import git
-from tests.support import find_program
+from tests.support import find_program, repeats
 
 TARGETS = ("ateapi/v1", "ate.dev/v1alpha1")
 """The targets that write ActorTemplates. On the others, the sources are deployed instead."""
@@ -74,7 +74,7 @@ def test_every_kind_of_grant_is_visible(workspaces: dict[str, Path], target: str
     assert deployed_grants(workspaces[target] / "repository") == REVIEWED
 
 
-@settings(max_examples=16)
+@settings(max_examples=repeats(6, long=16))
 @given(target=st.sampled_from(TARGETS), blocks=st.lists(_BLOCKS, min_size=1, max_size=4))
 def test_accepted_change_grants_nothing(
     workspaces: dict[str, Path], target: str, blocks: list[tuple[str, ...]]

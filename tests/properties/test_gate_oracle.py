@@ -23,7 +23,7 @@ from tests.inputs.charts import application, helm
 from tests.inputs.repository import Repository, config
 from tests.inputs.test_dependencies import PROJECTS, data, external_secret, resource, workload
 from tests.sources.git_repositories import git
-from tests.support import find_program
+from tests.support import find_program, repeats
 
 pytestmark = pytest.mark.oracle
 
@@ -152,7 +152,7 @@ SETUPS = pytest.mark.parametrize(
 
 
 @SETUPS
-@settings(max_examples=30)
+@settings(max_examples=repeats(8, long=30))
 @given(means=st.sampled_from(MEANS), choices=st.data())
 def test_any_gain_fails_the_gate(
     target: str, is_configured: bool, means: str, choices: st.DataObject

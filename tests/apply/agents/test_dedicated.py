@@ -34,7 +34,7 @@ from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.telemetry.collector import Collector, collecting
 from tests.ports import free_port
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
 @dataclass

@@ -22,7 +22,7 @@ from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.ports import free_port
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 _LOAD_SKILL = Call("load_skill", {"name": "code-review"})
 _BAD_REPLIES: dict[str, Reply] = {

@@ -23,7 +23,7 @@ from tests.cli.test_tool_pins import tool, write_pin
 from tests.ports import free_port
 from tests.running import tree
 
-pytestmark = pytest.mark.server
+pytestmark = [pytest.mark.server, pytest.mark.usefixtures("forked_supervisors")]
 
 
 def _script(request: ModelRequest) -> Reply:

@@ -13,7 +13,7 @@ from kagent_apply.conformance.mcp_server import serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_model
 from tests.cli.shop import SECRET_HEADER, SERVER, Shop, sub_agent
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
 def _answer(request: ModelRequest) -> Reply:

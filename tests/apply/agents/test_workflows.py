@@ -20,7 +20,7 @@ from tests.running import run, tree
 from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
 def _answer(request: ModelRequest) -> Reply:

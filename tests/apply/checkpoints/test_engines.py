@@ -13,7 +13,7 @@ from tests.apply.agents.harness import API_KEY, Chat, binding, commit_agents, op
 from tests.apply.checkpoints.harness import history
 from tests.apply.revisions.harness import NAMESPACE
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
 def _answer(request: ModelRequest) -> Reply:

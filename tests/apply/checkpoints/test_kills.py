@@ -20,7 +20,6 @@ from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE
-from tests.apply.store.conftest import BOTH
 
 pytestmark = pytest.mark.process
 
@@ -76,7 +75,7 @@ def forking() -> Iterator[ForkServer]:
         yield running
 
 
-@pytest.fixture(params=BOTH)
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=[pytest.mark.server, pytest.mark.long])])
 def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
     upstream = agents.upstream(tmp_path / "repository")
     settings = {

@@ -22,6 +22,8 @@ from tests.running import run
 from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
+pytestmark = pytest.mark.usefixtures("forked_supervisors")
+
 TESTS = ".kagent/tests/assistant.yaml"
 TRANSCRIPTS = ".kagent/transcripts/agent-team/assistant"
 AGENT = "agents/assistant.yaml"

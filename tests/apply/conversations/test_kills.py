@@ -26,10 +26,11 @@ from tests.apply.conversations.harness import outcome
 from tests.apply.e2e.client import until
 from tests.apply.e2e.fork_server import ForkServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE
+from tests.support import repeats
 
 pytestmark = pytest.mark.process
 
-KILLS = int(os.environ.get("KAGENT_TEST_KILLS", "16"))
+KILLS = int(os.environ.get("KAGENT_TEST_KILLS", repeats(4, long=16)))
 TWO_REPLICAS = pytest.param("postgresql", marks=pytest.mark.server)
 
 

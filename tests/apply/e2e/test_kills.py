@@ -20,6 +20,7 @@ from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.e2e.workload import run_workload
 from tests.apply.server.serving import Reply
+from tests.support import repeats
 
 pytestmark = pytest.mark.process
 
@@ -48,7 +49,7 @@ def forking() -> Iterator[ForkServer]:
 @pytest.fixture(
     params=[
         "sqlite-embedded",
-        "sqlite-socket",
+        pytest.param("sqlite-socket", marks=pytest.mark.long),
         pytest.param("postgresql-socket", marks=pytest.mark.server),
     ]
 )
@@ -192,7 +193,7 @@ def test_operation_survives_kill_at_every_step(start_server: Any) -> None:
 
 
 CLIENTS = 8
-ROUNDS = 8
+ROUNDS = repeats(3, long=8)
 
 
 def _kill_randomly(server: KillableServer, rng: random.Random) -> None:

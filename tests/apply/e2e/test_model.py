@@ -23,6 +23,7 @@ from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, instance_f
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.support import repeats
 
 pytestmark = pytest.mark.process
 
@@ -247,7 +248,7 @@ def running(tmp_path: Path) -> Iterator[Running]:
 def test_server_matches_model(running: Running) -> None:
     machine = type("RunningMachine", (Machine,), {"running": running})
     limits = settings(
-        max_examples=10,
+        max_examples=repeats(3, long=10),
         stateful_step_count=25,
         deadline=None,
         suppress_health_check=list(HealthCheck),

@@ -11,6 +11,7 @@ from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import ACTORS, ENDS, Kill, Killed, Scenario, arm, disarm
+from tests.support import repeats
 
 BEGINS = {
     (None, Operation.CREATE),
@@ -128,4 +129,4 @@ class OperationsMachine(RuleBasedStateMachine):
 
 
 TestOperations = OperationsMachine.TestCase
-TestOperations.settings = settings(max_examples=60, stateful_step_count=20, deadline=None)
+TestOperations.settings = settings(max_examples=repeats(20, long=60), stateful_step_count=20, deadline=None)

@@ -22,6 +22,7 @@ from kagent_apply.loop import run_on_loop
 from kagent_runtime.approvals import pending_calls
 from tests.apply.runtime.strict import APIS, CLIS, Answer, Ends, Prompt, error, open_world
 from tests.servers import Request
+from tests.support import repeats
 
 _REPLIES: dict[str, Answer] = {
     **{str(status): error(status) for status in (400, 401, 429, 503)},
@@ -165,7 +166,7 @@ class Conversation(RuleBasedStateMachine):
 @pytest.mark.slow
 @pytest.mark.parametrize("api", [*APIS, *CLIS])
 def test_next_message_succeeds_once_the_faults_stop(api: str) -> None:
-    examples, steps = (2, 6) if api in CLIS else (4, 12)
+    examples, steps = (2, 6) if api in CLIS else (repeats(2, long=4), 12)
     limits = settings(
         max_examples=examples, stateful_step_count=steps, database=None, phases=[Phase.generate]
     )

@@ -30,7 +30,7 @@ from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.apply.server.a2a_calls import Caller, message
 from tests.postgresql import PostgreSQL
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
 @dataclass

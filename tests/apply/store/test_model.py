@@ -20,6 +20,7 @@ from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
 from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision, share
 from tests.postgresql import PostgreSQL
+from tests.support import repeats
 
 CREATORS = st.sampled_from(["ann", "bob"])
 HOLDERS = st.sampled_from(["here", "there"])
@@ -197,4 +198,4 @@ def test_postgresql_matches_model(postgresql_server: PostgreSQL) -> None:
             connection.execute("TRUNCATE instance, listing, prepared_revision CASCADE")
         return url
 
-    run(emptied, 15)
+    run(emptied, repeats(5, long=15))
