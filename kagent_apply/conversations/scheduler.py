@@ -33,6 +33,11 @@ _MAX_SUSPENSIONS: Final = 16
 _SUSPEND_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
 
 
+async def _has_succeeded(suspension: asyncio.Task[bool]) -> bool:
+    await asyncio.wait([suspension])
+    return not suspension.cancelled() and suspension.result()  # A shutdown cancels it.
+
+
 class Scheduler:
     """Runs this replica's open tasks, takes over those whose lease expired, and suspends idle actors."""
 
@@ -40,7 +45,7 @@ class Scheduler:
         self._log, self._tasks, self._actors, self._limits = log, log.tasks, actors, limits
         self._readers: dict[int, TaskReader] = {}
         self._loops: list[asyncio.Task[None]] = []
-        self._suspensions: set[asyncio.Task[bool]] = set()
+        self._suspensions: dict[asyncio.Task[bool], IdleInstance] = {}
 
     def start(self) -> None:
         """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
@@ -83,14 +88,19 @@ class Scheduler:
 
     async def make_room(self, member: PreparedMember) -> bool:
         """Suspend the first idle instance whose workers `member` could use. Return False if there is none."""
+        begun = self._suspensions.copy()
         for idle in await asyncio.to_thread(self._tasks.list_idle):
-            shares_pool = await asyncio.to_thread(self._actors.shares_pool, idle.agent, idle.revision, member)
-            if shares_pool and not self._log.closed:
-                job = self._start_suspension(idle)
-                await asyncio.wait([job])
-                if not job.cancelled() and job.result():  # A shutdown cancels it.
-                    return True
+            is_useful = await self._shares_pool(idle, member) and not self._log.closed
+            if is_useful and await _has_succeeded(self._start_suspension(idle)):
+                return True
+        # An instance that is already being suspended cannot be claimed, but its workers are about to be free.
+        for job, idle in (begun | self._suspensions).items():
+            if await self._shares_pool(idle, member) and await _has_succeeded(job):
+                return True
         return False
+
+    async def _shares_pool(self, idle: IdleInstance, member: PreparedMember) -> bool:
+        return await asyncio.to_thread(self._actors.shares_pool, idle.agent, idle.revision, member)
 
     def _remove(self, key: int, reader: TaskReader) -> None:
         if self._readers.get(key) is reader:
@@ -150,8 +160,8 @@ class Scheduler:
 
     def _start_suspension(self, idle: IdleInstance) -> asyncio.Task[bool]:
         job = asyncio.create_task(self._suspend_under_lease(idle))
-        self._suspensions.add(job)
-        job.add_done_callback(self._suspensions.discard)
+        self._suspensions[job] = idle
+        job.add_done_callback(self._suspensions.pop)
         return job
 
     async def _suspend_under_lease(self, idle: IdleInstance) -> bool:

@@ -31,6 +31,7 @@ from tests.access.objects import (
 from tests.access.scenarios import OTHER, VIEW, files, ingress
 from tests.inputs.repository import Repository
 from tests.sources.git_repositories import git
+from tests.support import repeats
 
 # Each list runs roughly from safe to risky, so that an edit can go either way.
 _CHOICES: dict[str, list[list[Json]]] = {
@@ -53,7 +54,10 @@ _edits = st.tuples(st.sampled_from(["dev", "prod"]), st.sampled_from(list(_CHOIC
 _deployers = st.sampled_from(["flux", "argocd", "overlays"])
 # Shrinking a failure takes longer than CI allows a test.
 _settings = settings(
-    max_examples=20, deadline=None, suppress_health_check=list(HealthCheck), phases=[Phase.generate]
+    max_examples=repeats(8, long=20),
+    deadline=None,
+    suppress_health_check=list(HealthCheck),
+    phases=[Phase.generate],
 )
 Edit = tuple[str, str, int]
 

@@ -108,7 +108,7 @@ def _use_engine(project: Path, engine: str) -> None:
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("engine", ["claude", "codex"])
+@pytest.mark.parametrize("engine", ["claude", pytest.param("codex", marks=pytest.mark.long)])
 def test_claude_and_codex_agents(project: Path, engine: str) -> None:
     def script(request: ModelRequest) -> Reply:
         if "I am judge" in request.system:

@@ -40,11 +40,11 @@ from tests.apply.revisions.harness import NAMESPACE, Upstream
 from tests.apply.store.test_backups import back_up, restore
 from tests.ports import free_port
 from tests.running import run, tree
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, repeats
 
 pytestmark = pytest.mark.process
 
-FAULTS = int(os.environ.get("KAGENT_TEST_FAULTS", "14"))
+FAULTS = int(os.environ.get("KAGENT_TEST_FAULTS", repeats(7, long=14)))
 SEED = os.environ.get("KAGENT_TEST_SEED", "")
 
 _AGENTS = """---
@@ -372,7 +372,10 @@ def run_faults(cluster: Cluster, seed: str, count: int) -> None:
         cluster.message()
 
 
-@pytest.mark.parametrize("store", ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)])
+@pytest.mark.parametrize(
+    "store",
+    [pytest.param("sqlite", marks=pytest.mark.long), pytest.param("postgresql", marks=pytest.mark.server)],
+)
 def test_no_fault_loses_a_turn_or_repeats_a_call(
     store: str, forker: ForkServer, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:

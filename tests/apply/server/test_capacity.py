@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -14,6 +16,7 @@ from unittest.mock import Mock
 import pytest
 
 from kagent_apply import Client, Settings, serve
+from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.errors import RequestError
 from kagent_apply.server import components
@@ -160,6 +163,28 @@ def test_answer_waits_for_a_worker_until_it_is_canceled(pool: Pool) -> None:
     wait_for(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
     assert caller.call("GetTask", id=kept["id"])["status"]["state"] == "TASK_STATE_COMPLETED"
     assert len(pool.assistant.calls) == 1
+
+
+@pytest.mark.usefixtures("impatient")
+def test_message_waits_for_a_pause_that_has_begun(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
+    begun, needed, suspend = threading.Event(), threading.Event(), Actors.suspend
+
+    async def suspend_slowly(*arguments: Any) -> None:
+        begun.set()
+        await asyncio.to_thread(needed.wait, 60)
+        await suspend(*arguments)
+
+    def shares_pool(*_: object) -> bool:
+        needed.set()
+        return True
+
+    monkeypatch.setattr(Actors, "suspend", suspend_slowly)
+    monkeypatch.setattr(Actors, "shares_pool", shares_pool)
+    pool.control.workers, caller = 1, pool.replica(idle_timeout=0.1)
+    pool.stack.callback(needed.set)
+    send(caller, "first")
+    wait_for(begun.is_set)
+    send(caller, "second")
 
 
 def test_instance_that_cannot_be_paused_is_passed_over(pool: Pool) -> None:
