@@ -30,7 +30,7 @@ from tests.support import repeats
 
 pytestmark = pytest.mark.process
 
-KILLS = int(os.environ.get("KAGENT_TEST_KILLS", repeats(4, long=16)))
+KILLS = int(os.environ.get("KAGENT_TEST_KILLS", repeats(6, long=16)))  # The sixth kills a running turn.
 TWO_REPLICAS = pytest.param("postgresql", marks=pytest.mark.server)
 
 
