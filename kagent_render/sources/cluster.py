@@ -29,6 +29,7 @@ from kagent_render.sources.kinds import Context, Gap, Source
 from kagent_render.sources.links.graph import ObjectGraph
 from kagent_render.sources.links.references import RBAC_GROUP, is_agent, is_installation, list_references
 from kagent_render.sources.links.routes import is_proxy
+from kagent_render.sources.unread import check_settings
 
 # kustomize/cluster-reader allows listing exactly the next two tables.
 BUILT_IN_RESOURCES: Final = {
@@ -86,6 +87,10 @@ class ClusterSource(Source):
             self.gaps = [
                 Gap(self.path, Reason.SOURCE_UNREADABLE, message, remedy, frozenset(), units, grants=units)
             ]
+        graph = ObjectGraph(self.objects)
+        for document in graph.follow(list(filter(is_installation, self.objects))):
+            if gap := check_settings(document, graph, context.checkout):
+                self.gaps.append(gap)
         # A reference to any other missing object leads to an assumption. Nothing refers to a binding, or to a
         # ClusterRole that is aggregated into another.
         if {"rolebindings", "clusterrolebindings", "clusterroles"}.intersection(cluster.unread):

@@ -45,7 +45,7 @@ from kagent_render.sources.kinds import (
 from kagent_render.sources.links.graph import ObjectGraph
 from kagent_render.sources.links.references import ANY, is_agent, is_installation
 from kagent_render.sources.links.routes import may_be_same
-from kagent_render.sources.unread import UnreadFinder
+from kagent_render.sources.unread import UnreadFinder, check_settings
 
 DEFAULT_NAMESPACE: Final = "kagent"
 
@@ -129,7 +129,7 @@ class Inventory:
         understood = self._reached | {source.definition for source in self.sources}
         for document, owners in self.context.owners.items():
             if document in understood:
-                gap = finder.check_settings(document)
+                gap = check_settings(document, self.context.graph, self.checkout)
             else:
                 gap = finder.check_object(document, self.context.owners)
             if gap:

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from itertools import product
 from typing import Final
 
 from kagent_render.common.diagnostics.reasons import Reason
@@ -49,7 +50,9 @@ from kagent_render.sources.files.units import (
     without_tuning,
 )
 from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap
-from kagent_render.sources.links.references import is_agent
+from kagent_render.sources.links.graph import ObjectGraph
+from kagent_render.sources.links.references import is_agent, is_installation
+from kagent_render.sources.links.routes import pod_template
 
 _PROGRAMS: Final = {
     "Terraform": re.compile(r"\.(tf|tofu|tfvars|hcl|tftpl)(\.json)?$"),
@@ -94,6 +97,7 @@ _VARIABLE: Final = re.compile(
 _REFERENCE: Final = re.compile(r"\b(?:data\.)?[a-z]+_\w+\.[\w-]+")
 _PATH: Final = re.compile(r"(?<![\w./${}-])[\w./${}-]+\.\w+")
 _SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecutter\.")
+_SETTINGS_PATH: Final = re.compile(r"/etc/kagent/?|.*/controller\.yaml")
 
 _LIST_THE_CHART: Final = (
     "list the chart and its values in `spec.entrypoints` of kagent-render.yaml, or use `--cluster`"
@@ -508,17 +512,6 @@ class UnreadFinder:
             grants=digest_units([content] if is_related else []),
         )
 
-    def check_settings(self, document: Document) -> Gap | None:
-        """Return a gap if a ConfigMap has settings for kagent 1.0's controller that we cannot parse."""
-        for block in ("data", "binaryData") if document.ref.kind == "ConfigMap" else ():
-            data = str(get_field(document.value, block, "controller.yaml") or "").encode(errors="replace")
-            if data and not isinstance(parse_values(data), dict | None):
-                message = "the controller's settings in `controller.yaml` are not a YAML mapping"
-                gap = self._gap(document.path, message, "correct them, and keep them in `data`", units=[data])
-                line = document.position((block, "controller.yaml")).line
-                return replace(gap, reason=Reason.SOURCE_UNREADABLE, content=data, line=line)
-        return None
-
     def check_object(self, document: Document, objects: Iterable[Document]) -> Gap | None:
         """Return a gap if a controller that we do not imitate turns an object into agents."""
         ref, files = document.ref, list[str]()
@@ -597,6 +590,38 @@ class UnreadFinder:
             grants=digest_units(units),
             listing=_propose_listing(units, [file for file in inputs if file != path]),
         )
+
+
+def check_settings(document: Document, graph: ObjectGraph, checkout: Checkout) -> Gap | None:
+    """Return a gap if a ConfigMap's `controller.yaml` is invalid, or kagent mounts one that is unknown."""
+    at, paths = ("data", "controller.yaml"), {document.path}
+    containers = get_list(pod_template(document), "spec", "containers")
+    if document.ref.kind == "ConfigMap":
+        content = parse_values(str(get_field(document.value, *at) or "").encode(errors="replace"))
+        if isinstance(content, dict | None):
+            return None
+        problem = "is not a YAML mapping"
+    elif is_installation(document) and any(map(_SETTINGS_PATH.fullmatch, walk_strings(containers))):
+        if any(get_field(part.value, *at) is not None for part in graph.list_configuration(document)):
+            return None
+        # Parsing drops the content of a Secret, so only the raw file shows that the settings changed.
+        volumes, files = get_list(pod_template(document), "spec", "volumes"), set[str]()
+        for name, kind in product(walk_strings(volumes), ("Secret", "ConfigMap")):
+            files.update(part.path for part in graph.find(kind, document.ref.namespace, name))
+        content = [volumes, *(repr(checkout.read_any(path)) for path in sorted(files))]
+        problem, paths = "is in a Secret or was not found", paths | files
+    else:
+        return None
+    return Gap(
+        document.path,
+        Reason.SOURCE_UNREADABLE,
+        f"kagent's `controller.yaml` {problem}",
+        "keep the controller's settings as valid YAML in the `data` of a ConfigMap in this repository",
+        frozenset(paths),
+        content,
+        grants=digest_units([content]),
+        line=document.position(at).line,
+    )
 
 
 def _propose_listing(units: Iterable[object], files: Iterable[str]) -> dict[str, object] | None:

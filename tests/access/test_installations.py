@@ -1,12 +1,13 @@
 """What kagent 1.0 and kube-agents install around an agent."""
 
 import pytest
+import yaml
 
-from tests.access.objects import Json, binding, manifest, server
+from tests.access.objects import Json, binding, grant, manifest, rule, server, to_yaml, workload
 from tests.access.scenarios import BASE, V1, controller, files
 from tests.harden.charts import chart
 from tests.harden.test_harden import can, harden
-from tests.inputs.repository import Repository
+from tests.inputs.repository import Repository, application
 
 NO_BASH = "builtinTools: {disableBash: true}"
 TRACES = "traces: {endpoint: 'http://otel.ops.svc:4317'}"
@@ -15,6 +16,16 @@ STS = "stsWellKnownUri: 'https://sts.example.com'"
 
 def settings(defaults: str = "", rest: str = "") -> Json:
     return controller(**{"controller.yaml": f"runtimeDefaults: {{{defaults}}}\n{rest}"})
+
+
+def mounted(kind: str = "", text: str = "") -> Json:
+    mounts = [{"name": "settings", "mountPath": "/etc/kagent"}]
+    objects = workload("kagent/kagent-controller", image="example.com/kagent/controller", volumeMounts=mounts)
+    volume = {"secret": {"secretName": "mine"}} if kind == "Secret" else {"configMap": {"name": "mine"}}
+    objects[1]["spec"]["template"]["spec"]["volumes"] = [{"name": "settings", **volume}]
+    holder = manifest(kind or "ConfigMap", "kagent/mine" if kind else "kagent/other")
+    holder["stringData" if kind == "Secret" else "data"] = {"controller.yaml": text}
+    return files(kagent=objects, holder=[holder])
 
 
 def v1_agent(name: str, tool: str, of: str = "kagent-api", **mcp: bool) -> Json:
@@ -74,6 +85,8 @@ EDITS = {
     "runtime image": ({}, settings(rest="harnessImages: {kagent: example.com/mine}"), "workload"),
     "misplaced switch": (settings(NO_BASH), settings(rest=NO_BASH), "ability"),
     "invalid settings": ({}, settings("["), "unread"),
+    "secret settings": (mounted("Secret", "a: 1"), mounted("Secret", "a: marmalade"), "unread"),
+    "readable settings": (mounted(), mounted("ConfigMap", "a: 2"), ""),
     "dropped values": (VALUES, installer(), "unread"),
     "dropped section": (VALUES, {"setup/cli.yaml": "install: {defaultModelProvider: OpenAI}"}, "unread"),
     "dropped configuration": (VALUES, {"setup/cli.yaml": None}, "unread"),
@@ -95,6 +108,7 @@ def test_gate(repo: Repository, name: str) -> None:
     repo.write(edit)
     result = repo.run("diff", "--fail-on=widening")
     assert ({found["rule"] for found in result.json["findings"]}, result.status) == (set(rules.split()), 1)
+    assert "marmalade" not in result.out
 
 
 @pytest.mark.parametrize(
@@ -103,12 +117,56 @@ def test_gate(repo: Repository, name: str) -> None:
         (installer("gone.yaml"), "gone.yaml"),
         (installer(set="a"), "kagent.set"),
         (settings("["), "controller.yaml"),
+        (mounted(), "controller.yaml"),
+        (mounted("Secret", "a: 1"), "controller.yaml"),
+        (mounted("ConfigMap", "["), "controller.yaml"),
     ],
 )
 def test_gap_is_named(repo: Repository, broken: Json, name: str) -> None:
     repo.write(CLERK | broken)
     (gap,) = repo.run("show").json["unreviewed"]
     assert name in str(gap)
+
+
+@pytest.mark.parametrize(("text", "is_gap"), [("[", True), ("a: 1", False)])
+def test_settings_in_a_cluster(repo: Repository, text: str, is_gap: bool) -> None:
+    objects = [*CLERK.values(), *yaml.safe_load_all("---\n".join(mounted("ConfigMap", text).values()))]
+    items = [found | {"metadata": found["metadata"] | {"resourceVersion": "1"}} for found in objects]
+    dump = to_yaml([{"apiVersion": "v1", "kind": "List", "items": items}])
+    gaps = repo.run("show", "-f", "-", stdin=dump.encode()).json["unreviewed"]
+    assert ("controller.yaml" in str(gaps)) == is_gap
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("dropped", ["readOnly", "disableBash"])
+def test_installer_beside_argo_cd(repo: Repository, dropped: str) -> None:
+    account = "kagent/kagent-tools"
+    tools = [*workload(account, "kagent-tools"), manifest("ServiceAccount", account)]
+    admin = to_yaml(grant("admin", rule("*", "*", "*"), account=account))
+    roles = "{{ if not .Values.rbac.readOnly }}\n" + admin + "{{ end }}"
+    (own,) = settings("builtinTools: {disableBash: {{.Values.disableBash}} }").values()
+    repo.write(
+        {
+            "kagent/Chart.yaml": {"apiVersion": "v2", "name": "kagent", "version": "1.0.1"},
+            "kagent/charts/kagent-tools/Chart.yaml": {
+                "apiVersion": "v2",
+                "name": "kagent-tools",
+                "version": "0.3.0",
+            },
+            "kagent/charts/kagent-tools/templates/tools.yaml": to_yaml(tools),
+            "kagent/charts/kagent-tools/templates/roles.yaml": roles,
+            "kagent/templates/controller.yaml": own,
+            "app.yaml": to_yaml([application("clerk")]),
+        }
+    )
+    values = "kagent-tools: {rbac: {readOnly: true}}\ndisableBash: true\n"
+    repo.write(CLERK | installer("a.yaml", repository="..") | {"setup/a.yaml": values})
+    repo.commit()
+    repo.write({"setup/a.yaml": values.replace(f"{dropped}: true", f"{dropped}: false")})
+    assert "ability" in {found["rule"] for found in repo.run("diff").json["findings"]}
+    if dropped == "readOnly":
+        assert harden(repo, {}, "read-only --agent clerk") == ["setup/a.yaml"]
+        assert not abilities(repo, "clerk")
 
 
 @pytest.mark.oracle
