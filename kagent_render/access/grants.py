@@ -99,7 +99,7 @@ class Baseline:
     def subtract(self, grant: Grant) -> Grant | None:
         """Return the part of a grant that goes beyond the baseline, or None if all of it is covered."""
         held = self._by_value[grant.value]
-        if grant in held or (grant.is_only_restrictions and not self._list_comparable(grant)):
+        if grant in held or (grant.is_only_restrictions and not self.list_lost_restrictions(grant)):
             return None
         extents = [
             old.extent for old in self._list_comparable(grant) if not _subtract_restrictions(old, grant)

@@ -36,7 +36,7 @@ _PUBLIC_NAME: Final = re.compile(
     r"|modelconfig|(model|channel|user|project)(_?id)?|(?<![a-z])(tz|op|from|with)|^-[fmny])(e?s)?$"
 )
 """Matches the settings that select or name something, unless they are also sensitive, like `WEBHOOK_URL`."""
-_FILE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)")
+_FILE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)\)?")
 _SECRET_REFERENCE: Final = re.compile(
     r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
 )
@@ -50,7 +50,7 @@ _LABELED_SECRET: Final = re.compile(
 )
 _CONSTANT: Final = re.compile(
     r"(?i)true|false|null|yes|no|on|off|none|all|auto|enabled|disabled|allow|deny|trace|debug|info|warn|error|\*|…|"
-    r"|(?-i:\$[{(]?[A-Z_.]+[)}]?)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
+    r"|(?-i:\$[{(]?[A-Z_.]+[)}]?)|[a-z]+=(true|false)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
 )
 """Matches switches, log levels and references to variables, which are safe under any name."""
 _QUANTITY: Final = re.compile(r"-?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")

@@ -79,6 +79,8 @@ def _format_item(block: Block, line: Line, *, with_patches: bool) -> str:
         if with_patches
         else []
     )
+    if line.is_only_diff and not diff:
+        return title
     is_collapsed = bool(diff) and not is_short(line)
     code = html_code if is_collapsed else code_span  # Markdown does not work inside a summary.
     words = line.text.replace(f" [{line.rule}]", "")

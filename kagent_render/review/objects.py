@@ -28,6 +28,8 @@ from kagent_render.sources.kinds import Source
 from kagent_render.sources.links.references import ANY, RBAC_GROUP, is_agent, list_references
 
 NEWLY_USED: Final = "not edited, but now in use"
+UNUSED: Final = "no longer in use"
+UNCERTAIN: Final = ", if at all"
 NEW_VALUES: Final = "its values were edited or encrypted again"
 
 _BOOKKEEPING: Final = re.compile(
@@ -223,7 +225,11 @@ class ObjectComparer:
             )
         restricts |= copy.document.value.get("automountServiceAccountToken") is False
         effect = Effect.WIDENS if restricts and not ref.group.endswith("kagent.dev") else Effect.NARROWS
-        yield Change("edit", copy.title, ChangeKind.REMOVED, effect, note="no longer in use" if twin else "")
+        has_namesake = any(other.title == copy.title for other in remaining)
+        note = "another copy remains" if has_namesake else UNUSED * bool(twin)
+        # The release of another installation was never the agent's own.
+        if copy.source or not has_namesake or effect is Effect.WIDENS:
+            yield Change("edit", copy.title, ChangeKind.REMOVED, effect, note=note)
 
 
 def _pair_objects(old: Iterable[Copy], new: Iterable[Copy]) -> Iterator[tuple[Copy | None, Copy | None]]:
@@ -281,7 +287,7 @@ def _name_place(copy: Copy) -> str:
     place = (
         f"by {copy.source.chain[0].label}" if copy.source and not copy.source.is_plain else "as a plain file"
     )
-    return f"{place}, if at all" if copy.is_assumed else place
+    return place + UNCERTAIN if copy.is_assumed else place
 
 
 def _digest_secret(copy: Copy) -> str:

@@ -507,6 +507,10 @@ ROUTINE: dict[str, Scenario] = {
         BASE | files(lead=agent(calls("medic"), name="lead")),
         {"agent.yaml": None},
     ),
+    "missing sub-agent added without tools": (
+        BASE | files(lead=agent(calls("helper"), name="lead")),
+        files(helper=agent(name="helper")),
+    ),
     "log level before a package": (
         BASE | unknown(args=["--log-level", "info", "reader"]),
         unknown(args=["--log-level", "debug", "reader"]),

@@ -69,7 +69,10 @@ def _parse_block(tokens: Iterator[str], depth: int) -> dict[str, Any]:
         token = next(tokens, "}")
         if token in ("{", "[", "(") and depth < _MAX_DEPTH:
             inner = _parse_block(tokens, depth + 1)
-            words.append(inner if token == "{" else list(inner.values()))  # noqa: S105
+            if words[-1:] == ["file"] and list(inner) == ["0"]:
+                words[-1] = f"file({inner['0']})"
+            else:
+                words.append(inner if token == "{" else list(inner.values()))  # noqa: S105
         elif token not in ("\n", ",", "}", "]", ")"):
             words.append(token.strip('"'))
         else:
