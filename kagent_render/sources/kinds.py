@@ -299,8 +299,16 @@ class Source:
         # Every operator adds rules to the built-in roles.
         if any(found in needs.reached and found.ref.kind != "ClusterRole" for found in self.objects):
             return True
-        texts = [self.identity[1].encode(errors="replace"), *self._read_inputs()]
-        return any(mentions_kagent(text) or _split_names(text) & needs.targets for text in texts)
+
+        def has_mention(text: bytes) -> bool:
+            return mentions_kagent(text) or bool(_split_names(text) & needs.targets)
+
+        # A comment must not change access. Removing comments is slow, so only a text that matches loses them.
+        for text in filter(has_mention, [self.identity[1].encode(errors="replace"), *self._read_inputs()]):
+            values = without_comments(text.decode(errors="replace")).replace("\\n", " ")
+            if has_mention(values.encode()):
+                return True
+        return False
 
     def may_affect(self, _needs: Needs, /) -> bool:
         """Return whether only a build can tell if the source has a role or a route on an agent's path."""

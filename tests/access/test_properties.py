@@ -70,8 +70,7 @@ def apply(fleet: Fleet, edit: Edit) -> Fleet:
 def write_fleet(fleet: Fleet, deployer: str, top: str = "apps", comment: str = "") -> Json:
     # Another team's account is an administrator, in a build that nothing refers to.
     result = files(team__ci=binding("ci", "cluster-admin", "shop/ci"))
-    # Under Flux or Argo CD it has no deployer, so a mention of kagent is meant to decide whether it is read.
-    result["team/kustomization.yaml"] = f"{comment if deployer == 'overlays' else ''}resources: [ci.yaml]"
+    result["team/kustomization.yaml"] = f"{comment}resources: [ci.yaml]"
     for name, cluster in fleet.items():
         parts = {
             f"{top}-{key}.yaml": _CHOICES[key][index]
