@@ -33,9 +33,10 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 def compare_pins(old: Profile | None, new: Profile | None) -> Iterator[Change]:
     """Yield the edits of pinned tools. A server writes their descriptions, which can instruct the model."""
     before, after = _read_pins(old), _read_pins(new)
-    for tool, definition in after.items():
-        if definition:
-            yield from compare_values(COMPILED, before.get(tool), definition, ("pins", *tool))
+    # New tools come first. An upgrade often rewords many others, and a long diff is cut off.
+    for tool in sorted(after, key=before.__contains__):
+        if after[tool]:
+            yield from compare_values(COMPILED, before.get(tool), after[tool], ("pins", *tool))
     # Without its pin, a server can add or redefine tools with no review. It may have been renamed too.
     pinned = set[str | None]()
     for server in old.servers if old else ():

@@ -56,6 +56,13 @@ _RENAMED_KINDS: Final = {
     ),
 }
 """The kinds whose content says all that they do, unlike a Secret, and any field that names them."""
+_PROVIDING_KINDS: Final = re.compile(
+    r"Pod|Deployment|StatefulSet|DaemonSet|ReplicaSet|(Cron)?Job|MCPServer|WorkerPool|PersistentVolumeClaim"
+    r"|Service|ServiceAccount|Ingress|Gateway|\w*Route|VirtualService|\w*Backend"
+    r"|\w*Secret|\w*SecretStore|SecretProviderClass|Certificate|OnePasswordItem"
+    r"|Kustomization|Application|HelmRelease|HelmChart|\w+Repository|Bucket"
+)
+"""The kinds that run, route to or supply something. Any other kind may be a restriction, like a policy."""
 
 
 class Copy(NamedTuple):
@@ -213,23 +220,30 @@ class ObjectComparer:
         # If its source no longer builds, the object may remain. That source is reported as not reviewed.
         if copy.source and self._head.has_failed(copy.source):
             return
-        ref, twin = copy.document.ref, self._find_twin(self._head, copy)
-        # Losing a policy can add access, and so can deleting the settings of a Pod that still runs.
-        restricts = ref.kind.endswith(
-            ("Policy", "Authentication", "Config", "Middleware", "Namespace", "Plugin", "Option")
-        )
-        restricts |= ref.kind == "ConfigMap" and not (copy.is_prompt or twin)
-        for user in remaining if ref.kind == "Secret" else ():
-            restricts |= any(
-                (found.kind, found.name) == (ref.kind, ref.name) for found in list_references(user.document)
-            )
-        restricts |= copy.document.value.get("automountServiceAccountToken") is False
-        effect = Effect.WIDENS if restricts and not ref.group.endswith("kagent.dev") else Effect.NARROWS
+        twin = self._find_twin(self._head, copy)
+        effect = Effect.WIDENS if _may_restrict(copy, twin, remaining) else Effect.NARROWS
         has_namesake = any(other.title == copy.title for other in remaining)
         note = "another copy remains" if has_namesake else UNUSED * bool(twin)
         # The release of another installation was never the agent's own.
         if copy.source or not has_namesake or effect is Effect.WIDENS:
             yield Change("edit", copy.title, ChangeKind.REMOVED, effect, note=note)
+
+
+def _may_restrict(lost: Copy, twin: Document | None, remaining: Sequence[Copy]) -> bool:
+    """Return whether an agent may gain access by losing an object. `twin` is that object, if it remains."""
+    ref = lost.document.ref
+    # kagent's own ModelConfigs and EgressPolicies only give access, despite their names.
+    if ref.group.endswith("kagent.dev"):
+        return False
+    # A Pod that still runs falls back to its defaults if its settings are deleted.
+    if ref.kind == "ConfigMap":
+        return not (lost.is_prompt or twin)
+    for user in remaining if ref.kind == "Secret" else ():
+        if any((found.kind, found.name) == (ref.kind, ref.name) for found in list_references(user.document)):
+            return True
+    # A ServiceAccount can keep its token out of Pods. The one that replaces it may not.
+    hides_token = lost.document.value.get("automountServiceAccountToken") is False
+    return hides_token or not _PROVIDING_KINDS.fullmatch(ref.kind)
 
 
 def _pair_objects(old: Iterable[Copy], new: Iterable[Copy]) -> Iterator[tuple[Copy | None, Copy | None]]:

@@ -78,13 +78,17 @@ def test_distant_edits_get_separate_hunks() -> None:
     assert [line for line in hunks if line.startswith("@@")] == ["@@ -1,4 +1,4 @@", "@@ -37,4 +37,4 @@"]
 
 
-@pytest.mark.parametrize("count", [20, 2_000])
-def test_long_text_shows_only_changed_lines(count: int) -> None:
-    before = [f"version: 1\nname: {n}\nincluded: yes\n" + "word\n" * 9 for n in range(count)]
-    after = [text.replace("1", "2", 1).replace("included: yes\n", "") for text in before]
-    hunks = unified_diff("---\n".join(before), "---\n".join(after))
-    assert sum(line.startswith("-") for line in hunks) == 2 * count
-    assert sum(line.startswith("+") for line in hunks) == count
+def test_long_text_shows_only_changed_lines() -> None:
+    before = [f"rule {number}" for number in range(50_000)]
+    after = [*before[:20_000], "x", *before[20_001:21_000], "y", *before[21_000:]]
+    hunks = unified_diff("\n".join(before), "\n".join(after))
+    assert [line for line in hunks if line[0] in "+-"] == ["-rule 20000", "+x", "+y"]
+
+
+def test_edits_too_far_apart_to_search_are_still_shown() -> None:
+    lines = [str(number) for number in range(5_000)]
+    before, after = "\n".join(lines), "\n".join(["x", *lines[1:-1], "y"])
+    assert apply_hunks(before, unified_diff(before, after)) == after
 
 
 def test_moved_block_in_long_text_gives_minimal_diff() -> None:

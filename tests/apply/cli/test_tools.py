@@ -103,10 +103,11 @@ def test_upgrade_of_a_real_server_is_reviewed_and_held_back(project: Path) -> No
 
     assert call("tools", "pin", *new).status == 0
     first = review(project)[0]
-    assert (first["name"], first["detail"]) == (
-        "RemoteMCPServer cluster: resources_scale",
-        "destructive, no approval",
-    )
+    assert (first["field"], first["change"]) == (["pins", "cluster", "resources_scale"], "added")
+    gate = run("diff", "HEAD", "--fail-on", "risk", cwd=project)
+    assert gate.status == 1
+    assert "+ pinned tools of cluster: resources_scale (destructive)\n" in gate.out
+    assert "+- name: resources_scale" in gate.out
 
 
 def test_pin_leaves_out_only_invalid_tools(project: Path) -> None:
