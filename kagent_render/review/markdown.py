@@ -7,12 +7,11 @@ mentions.
 from __future__ import annotations
 
 import html
-import re
-import textwrap
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from kagent_render.access.rules.table import DOCUMENTATION
+from kagent_render.common.diagnostics.markdown import count_backticks, quote_code
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.review.layout import Block, build_blocks, format_footer, split_words
 from kagent_render.review.model import Review, format_verdict
@@ -25,7 +24,6 @@ _MAX_SHORT_LINES: Final = 4
 _RESERVED_CHARS: Final = 300
 """Space for the lines that say what is collapsed or omitted."""
 _MARKS: Final = {RISK: "\N{WARNING SIGN}\N{VARIATION SELECTOR-16}", FAILURE: "\N{CROSS MARK}"}
-_BACKTICKS: Final = re.compile(r"`+")
 
 
 def format_markdown(review: Review, limit: int) -> str:
@@ -90,13 +88,9 @@ def _format_item(block: Block, line: Line, *, with_patches: bool) -> str:
         text += f' · <a href="{url}">{line.rule}</a>' if is_collapsed else f" · [{line.rule}]({url})"
     text += f"<br>{_inline(line.detail, code)}" if line.detail else ""
     if is_collapsed:
-        return f"{title}- <details><summary>{text}</summary>\n\n{_indent(diff)}\n  </details>\n"
+        return f"{title}- <details><summary>{text}</summary>\n\n{code_block(diff)}\n  </details>\n"
     changed = [row for row in diff if row[:1] in "+-"]
-    return f"{title}- {text}\n" + (f"{_indent(changed)}\n" if changed else "")
-
-
-def _indent(diff: Iterable[str]) -> str:
-    return textwrap.indent(code_block(diff, "diff"), "  ", lambda _: True)
+    return f"{title}- {text}\n" + (f"{code_block(changed)}\n" if changed else "")
 
 
 def _inline(text: str, code: Callable[[str], str]) -> str:
@@ -113,11 +107,7 @@ def utf16_length(text: str) -> int:
 def code_span(text: str) -> str:
     """Wrap untrusted text in a code span that it cannot break out of."""
     line = one_line(text)
-    if not line.strip():
-        return "*(empty)*"
-    fence = "`" * (_longest_backtick_run(line) + 1)
-    space = " " if "`" in (line[0], line[-1]) else ""
-    return f"{fence}{space}{line}{space}{fence}"
+    return quote_code(line) if line.strip() else "*(empty)*"
 
 
 def html_code(text: str) -> str:
@@ -125,12 +115,7 @@ def html_code(text: str) -> str:
     return f"<code>{html.escape(one_line(text))}</code>"
 
 
-def code_block(lines: Iterable[str], language: str) -> str:
-    """Return a code block whose fence is longer than any run of backticks in its content."""
-    shown = [*lines]
-    fence = "`" * max(3, 1 + max(map(_longest_backtick_run, shown), default=0))
-    return "\n".join([f"{fence}{language}", *shown, fence])
-
-
-def _longest_backtick_run(text: str) -> int:
-    return max((len(run) for run in _BACKTICKS.findall(text)), default=0)
+def code_block(lines: Sequence[str]) -> str:
+    """Return a diff as a code block that its lines cannot break out of, indented for a list item."""
+    fence = "`" * max(3, 1 + count_backticks("\n".join(lines)))
+    return "\n".join(f"  {line}" for line in (f"{fence}diff", *lines, fence))

@@ -134,7 +134,7 @@ def test_code_span_outnumbers_backticks_in_content(text: str, written: str) -> N
 
 
 def test_code_fence_outnumbers_backticks_in_content() -> None:
-    assert code_block(["+````", " x"], "diff").split("\n")[0] == "`````diff"
+    assert code_block(["+````", " x"]).split("\n")[0] == "  `````diff"
 
 
 def test_long_patch_is_truncated_except_in_json() -> None:

@@ -71,12 +71,19 @@ def escape_prose(text: str) -> str:
 def code_span(text: str) -> str:
     """Format text as Markdown inline code, replacing `|` with `│` so that it cannot end a table cell."""
     content = " ".join(printable(text).replace("|", "│").split())
-    if not content:
-        return ""
-    longest = max((len(run) for run in _FENCES.findall(content)), default=0)
-    padding = " " if longest else ""
-    fence = "`" * (longest + 1)
-    return f"{fence}{padding}{content}{padding}{fence}"
+    return quote_code(content) if content else ""
+
+
+def quote_code(line: str) -> str:
+    """Wrap a printable, non-empty line in a code span that it cannot break out of."""
+    fence = "`" * (count_backticks(line) + 1)
+    padding = " " if "`" in (line[0], line[-1]) else ""
+    return f"{fence}{padding}{line}{padding}{fence}"
+
+
+def count_backticks(text: str) -> int:
+    """Return the length of the longest run of backticks. Only a longer fence can enclose the text."""
+    return max(map(len, _FENCES.findall(text)), default=0)
 
 
 def _escape_words(text: str) -> str:
