@@ -311,6 +311,6 @@ class OutputDirectory(OutputReader, Protocol):
         """Remove a file."""
         ...
 
-    def remove_directory(self, path: str) -> bool:
-        """Remove a directory if it is empty, and return whether it is now absent."""
+    def remove_directory(self, path: str) -> None:
+        """Remove a directory if it exists and is empty."""
         ...

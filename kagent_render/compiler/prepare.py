@@ -463,11 +463,9 @@ def _compile_boundaries(
     substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
     diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
     boundaries = []
-    for boundary in graph.boundaries:
-        binding = _find_binding(boundary.head, graph.tree)
-        bundle = assemble_bundle(
-            pair, boundary.head, harness, image, resolved, policy, record.runtime_name, binding
-        )
+    for head, *_ in graph.boundaries:
+        binding = _find_binding(head, graph.tree)
+        bundle = assemble_bundle(pair, head, harness, image, resolved, policy, record.runtime_name, binding)
         compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
         diagnostics += boundary_diagnostics
         diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)

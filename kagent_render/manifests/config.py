@@ -296,8 +296,6 @@ class EntryPoint:
         documents: The built objects that the renderer uses. Empty if the build failed.
         inputs: The files that affect the build, including missing ones.
         patches: The inputs that are kustomize patches.
-        origin: Identifies the repository and branch that Flux or Argo CD reads. If agents use Flux variables
-            that are defined in undeployed objects, it identifies those variables too.
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
         variable_files: The files that Flux variables were taken from.
@@ -309,7 +307,6 @@ class EntryPoint:
     documents: tuple[Document, ...]
     inputs: frozenset[str]
     patches: tuple[str, ...] = ()
-    origin: str = ""
     values: tuple[str, ...] = ()
     substitutes: bool = False
     variable_files: tuple[str, ...] = ()

@@ -139,19 +139,15 @@ class DiskOutput:
         with self._translate_errors(path):
             os.unlink(name, dir_fd=self._directory_fd(directory))
 
-    def remove_directory(self, path: str) -> bool:
-        """Remove a directory if it is empty, and return whether it is now absent."""
+    def remove_directory(self, path: str) -> None:
+        """Remove a directory if it exists and is empty."""
         parent, name = _split(path)
         with self._translate_errors(path):
             try:
                 os.rmdir(name, dir_fd=self._directory_fd(parent))
-            except FileNotFoundError:
-                return True
             except OSError as error:
-                if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
+                if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.EEXIST):
                     raise
-                return False
-        return True
 
     def remove_tree(self, path: str) -> None:
         """Remove a path recursively."""

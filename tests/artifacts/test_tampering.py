@@ -48,7 +48,6 @@ spec:
   - name: from-bucket
     source: {{bucket: {{s3: {{bucket: content, key: skill.zip, versionId: "1"}}}}}}
 """
-NAMES = ("from-registry", "from-git", "from-bucket")
 
 
 def skill(name: str, more: str = "") -> bytes:

@@ -85,11 +85,6 @@ EDITS: dict[str, Callable[[Path], object]] = {
 }
 
 
-def _write(path: Path, text: str) -> None:
-    path.parent.mkdir(parents=True)
-    path.write_text(text)
-
-
 @pytest.mark.parametrize("change", EDITS.values(), ids=EDITS)
 def test_cached_check_matches_uncached_after_edit(
     change: Callable[[Path], object], team: Path, cache: Path

@@ -86,7 +86,7 @@ def bundle(
         outcome = resolve_template(node.template, found, digested.digests.by_ref, packages or {})
         assert outcome.resolved is not None, outcome.diagnostics
         resolved[node.template.name] = outcome.resolved
-    head = next(boundary.head for boundary in graph.boundaries if boundary.path == path)
+    head = next(head for head, *_ in graph.boundaries if head.path == path)
     return assemble_bundle(
         graph.candidate.pair, head, harness, harness.image or "", resolved, policy, runtime
     )

@@ -32,7 +32,6 @@ CONTROLLER = (
     "http://kagent-controller.kagent.svc.cluster.local:8084",
 )
 OLLAMA = "http://ollama.example.com:11434"
-TOOLS = "http://kagent-apply.kagent.svc.cluster.local:8085"
 
 
 ZEROS = "0" * 64

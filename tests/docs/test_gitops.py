@@ -19,8 +19,6 @@ from tests.support import REPOSITORY
 _PAGE = read_page("docs/guides/gitops.md")
 _FLUX_EXAMPLE = REPOSITORY / "examples/cluster/flux"
 
-_BLOCKS = {block.path: block.text for block in code_blocks(read_page("docs/guides/gitops.md")) if block.path}
-
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:

@@ -101,9 +101,9 @@ class CrashingOutput(disk.DiskOutput):
         self._count()
         super().remove(path)
 
-    def remove_directory(self, path: str) -> bool:
+    def remove_directory(self, path: str) -> None:
         self._count()
-        return super().remove_directory(path)
+        super().remove_directory(path)
 
     def remove_tree(self, path: str) -> None:
         self._count()

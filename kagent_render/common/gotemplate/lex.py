@@ -267,12 +267,11 @@ class TokenStream:
         """Put consumed tokens back. The last token passed is the next one to be read."""
         self._ahead.extend(tokens)
 
-    def expect(self, kind: TokenKind, where: str) -> Token:
+    def expect(self, kind: TokenKind, where: str) -> None:
         """Consume the next non-space token, and fail unless it has the given kind."""
         token = self.next_word()
         if token.kind is not kind:
             self.unexpected(token, where)
-        return token
 
     def unexpected(self, token: Token, where: str) -> NoReturn:
         """Raise TemplateSyntaxError for an unexpected token. `where` names the construct being parsed."""

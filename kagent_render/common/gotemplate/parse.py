@@ -212,13 +212,6 @@ def parse_definitions(text: str, name: bytes, functions: Collection[str]) -> Map
     return parser.definitions
 
 
-@value_class
-class _Closer:
-    """The `end` or `else` that terminates a list of nodes."""
-
-    token: Token
-
-
 class _Parser:
     def __init__(self, text: str, functions: Collection[str]) -> None:
         self.definitions: dict[bytes, tuple[Node, ...]] = {}
@@ -235,9 +228,9 @@ class _Parser:
                 yield self._definition(self._stream.next())
                 continue
             self._stream.push_back(token)
-            node: Node | _Closer = yield self._statement()
-            if isinstance(node, _Closer):
-                self._stream.unexpected(node.token, "at the top level")
+            node: Node | Token = yield self._statement()
+            if isinstance(node, Token):
+                self._stream.unexpected(node, "at the top level")
             nodes.append(node)
         self._define(name, tuple(nodes), token)
 
@@ -252,8 +245,8 @@ class _Parser:
         self._pipelines.scope, self._ranges = Scope(None), 0
         nodes, closer = yield self._body(token)
         self._pipelines.scope, self._ranges = outer
-        if closer.token.kind is not TokenKind.END:
-            self._stream.unexpected(closer.token, f"in {token}")
+        if closer.kind is not TokenKind.END:
+            self._stream.unexpected(closer, f"in {token}")
         self._define(name, nodes, token)
 
     def _define(self, name: bytes, nodes: tuple[Node, ...], token: Token) -> None:
@@ -263,13 +256,13 @@ class _Parser:
         elif not is_blank(nodes):
             self._stream.fail(f"the template {quote_snippet(name)} is defined twice", token)
 
-    def _body(self, token: Token) -> Step[tuple[tuple[Node, ...], _Closer]]:
+    def _body(self, token: Token) -> Step[tuple[tuple[Node, ...], Token]]:
         """Parse nodes up to the matching `end` or `else`."""
         self._enter(token)
         nodes: list[Node] = []
         while self._stream.peek_word().kind is not TokenKind.END_OF_TEXT:
-            node: Node | _Closer = yield self._statement()
-            if isinstance(node, _Closer):
+            node: Node | Token = yield self._statement()
+            if isinstance(node, Token):
                 self._depth -= 1
                 return tuple(nodes), node
             nodes.append(node)
@@ -280,14 +273,15 @@ class _Parser:
         if self._depth > MAX_ACTION_DEPTH:
             self._stream.fail(f"actions nested more than {MAX_ACTION_DEPTH} deep are not supported", token)
 
-    def _statement(self) -> Step[Node | _Closer]:
+    def _statement(self) -> Step[Node | Token]:
+        """Parse one node, or return the `end` or `else` that terminates a list of nodes."""
         token = self._stream.next_word()
         if token.kind is TokenKind.TEXT:
             return Text(token.text.encode(), token.offset)
         if token.kind is not TokenKind.OPEN:
             self._stream.unexpected(token, "in the text")
         word = self._stream.next_word()
-        node: Node | _Closer
+        node: Node | Token
         if word.kind in _BRANCHES:
             node = yield self._branch(word)
         elif word.kind is TokenKind.BLOCK:
@@ -302,16 +296,16 @@ class _Parser:
             node = Action(pipeline, word.offset)
         return node
 
-    def _flow(self, word: Token) -> Node | _Closer:
+    def _flow(self, word: Token) -> Node | Token:
         if word.kind is TokenKind.ELSE and self._stream.peek_word().kind in (TokenKind.IF, TokenKind.WITH):
             # The enclosing branch checks whether `else if` or `else with` is allowed.
-            return _Closer(word)
+            return word
         self._stream.expect(TokenKind.CLOSE, f"after {word}")
         if word.kind in _LOOP_CONTROLS:
             if not self._ranges:
                 self._stream.fail(f"{word} is outside of a `range`", word)
             return LoopControl(_LOOP_CONTROLS[word.kind], word.offset)
-        return _Closer(word)
+        return word
 
     def _branch(self, word: Token) -> Step[Branch]:
         mark = self._pipelines.scope.mark()
@@ -321,8 +315,8 @@ class _Parser:
         body, closer = yield self._body(word)
         self._ranges -= keyword == "range"
         otherwise: tuple[Node, ...] = ()
-        if closer.token.kind is TokenKind.ELSE:
-            otherwise = yield self._else_branch(word, closer.token)
+        if closer.kind is TokenKind.ELSE:
+            otherwise = yield self._else_branch(word, closer)
         self._pipelines.scope.release(mark)
         return Branch(keyword, pipeline, body, otherwise, word.offset)
 
@@ -334,8 +328,8 @@ class _Parser:
             self._depth -= 1
             return (nested,)
         nodes, closer = yield self._body(token)
-        if closer.token.kind is not TokenKind.END:
-            self._stream.unexpected(closer.token, f"after the `else` of {word}")
+        if closer.kind is not TokenKind.END:
+            self._stream.unexpected(closer, f"after the `else` of {word}")
         found: tuple[Node, ...] = nodes
         return found
 

@@ -272,7 +272,6 @@ def compile_agent(
     data = changed_entries(agent, configured)
     return CompiledAgent(
         agent=agent,
-        selected=selected,
         rendered=rendered,
         image_volumes=volumes,
         data=data,

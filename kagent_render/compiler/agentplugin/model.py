@@ -167,8 +167,7 @@ class CompiledAgent:
     """A PlatformAgent compiled with its plugins.
 
     Attributes:
-        selected: All plugins that reference the agent, sorted by name.
-        rendered: The plugins in `selected` that appear in the output.
+        rendered: The plugins that reference the agent and appear in the output.
         data: The entries of the agent's ConfigMap that the plugins add or change.
         config_hash: The hash of `data`, used as a pod annotation.
         images: The rendered plugins' images, keyed by reference.
@@ -177,7 +176,6 @@ class CompiledAgent:
     """
 
     agent: PlatformAgent
-    selected: tuple[AgentPlugin, ...]
     rendered: tuple[AgentPlugin, ...]
     image_volumes: ImageVolumes
     data: Mapping[str, str]

@@ -12,7 +12,6 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.values import value_class
 from kagent_render.compiler.tree.tree import AgentNode, AgentTree, agent_bindings
 from kagent_render.manifests.hub import AgentBinding, AgentTemplate, Isolation
 
@@ -21,34 +20,13 @@ _RESERVED_NAME: Final = "user"
 """A name that sub-agents cannot have, because runtimes use it for the caller in a conversation."""
 
 
-@value_class
-class Boundary:
-    """The agents that share one sandbox.
-
-    Attributes:
-        head: The top agent or a Dedicated agent.
-        shared: The sub-agents that run in this runtime, in tree order.
-        dedicated: The sub-agents called from here that have separate runtimes, in tree order.
-    """
-
-    head: AgentNode
-    shared: tuple[AgentNode, ...]
-    dedicated: tuple[AgentNode, ...]
-
-    @property
-    def path(self) -> str:
-        """The sandbox's Dedicated sub-agent, such as `reviewer/critic`. Empty for the top agent's sandbox."""
-        return self.head.path
-
-    @property
-    def nodes(self) -> tuple[AgentNode, ...]:
-        """The sandbox's top agent, followed by its Shared sub-agents."""
-        return (self.head, *self.shared)
+Boundary = tuple[AgentNode, ...]
+"""The agents that share one sandbox: the top agent or a Dedicated agent, then its Shared sub-agents."""
 
 
 def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
     """Divide an agent and its sub-agents into sandboxes, starting with the top agent's."""
-    return tuple(_build_boundary(node) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
+    return tuple(tuple(_walk_boundary(node)) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
 
 
 def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
@@ -63,19 +41,10 @@ def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
                 yield _shared_depth_error(node, tool, binding.name)
 
 
-def _build_boundary(head: AgentNode) -> Boundary:
-    inside = list(_walk_boundary(head))
-    return Boundary(
-        head,
-        tuple(node for node in inside if node.isolation is Isolation.SHARED),
-        tuple(node for node in inside if node.isolation is Isolation.DEDICATED),
-    )
-
-
 def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
-    """Yield the sub-agents below `node`. Dedicated agents are included, but their sub-agents are not."""
+    """Yield `node` and the sub-agents that run in its sandbox, in tree order."""
+    yield node
     for child in node.children:
-        yield child
         if child.isolation is Isolation.SHARED:
             yield from _walk_boundary(child)
 
@@ -106,7 +75,7 @@ def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
 
     A runtime exposes each sub-agent as a tool of the same name, whether it is Shared or Dedicated.
     """
-    for template in {node.template.key: node.template for node in boundary.nodes}.values():
+    for template in {node.template.key: node.template for node in boundary}.values():
         for tool, binding in agent_bindings(template):
             if problem := _find_name_problem(binding.name):
                 yield _invalid_name_error(template, tool, *problem)
@@ -116,7 +85,7 @@ def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
 def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
     first: dict[str, tuple[AgentNode, int, AgentBinding]] = {}
     reported: set[tuple[str, int]] = set()
-    for node in boundary.nodes:
+    for node in boundary:
         for tool, binding in agent_bindings(node.template):
             name, key = fold_name(binding.name), (node.template.key, tool)
             if name not in first:

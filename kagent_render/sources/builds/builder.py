@@ -50,7 +50,6 @@ class _Result:
     label: str
     inputs: set[str]
     variable_files: list[str] = field(default_factory=list)
-    undeployed_variables: set[str] = field(default_factory=set)
 
 
 class Builder:
@@ -160,7 +159,6 @@ class Builder:
                     for patch in plan.patches
                     if patch not in plan.rewritten and patch != candidate.path
                 ),
-                " ".join([deployer.origin, *sorted(result.undeployed_variables)]) if deployer else "",
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
                 variable_files=tuple(result.variable_files),
             )
@@ -251,7 +249,6 @@ class Builder:
                     ).attach()
                 )
                 if variables and "${" in text and is_primary(built):
-                    result.undeployed_variables |= variables.undeployed & list_variables(text)
                     self._check_sources(variables, text, path)
         self.diagnostics += check_images(
             self._checkout, plan, list(filter(is_primary, documents)), build.texts
@@ -353,7 +350,7 @@ class Builder:
 
     def _find_variables(
         self, candidate: Candidate, context: Sequence[Candidate], result: _Result, wanted: tuple[str, str]
-    ) -> tuple[Document | None, bool]:
+    ) -> Document | None:
         """Return the ConfigMap or Secret that a `substituteFrom` entry names, and whether it is deployed.
 
         If there are several copies, prefer one that is deployed with the Kustomization, then any that is
@@ -403,7 +400,7 @@ class Builder:
                 position = self._finder.position(candidate)
                 raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
         result.variable_files += [document.path for document in best[:1]]
-        return best[0] if best else None, bool(deployed)
+        return best[0] if best else None
 
 
 @lru_cache(maxsize=4096)

@@ -52,7 +52,6 @@ class Variables:
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
         overridable: Maps a variable to a later `substituteFrom` entry in `unknown`, which could override it.
         optional: The optional entries of `substituteFrom` that are not in the repository.
-        undeployed: The variables that come from an object that nothing deploys.
         undefined: The error messages of the variables that `substitute` has found to be undefined.
         always: Whether Flux substitutes even if there are no variables.
     """
@@ -61,7 +60,6 @@ class Variables:
     unknown: list[str] = field(default_factory=list)
     overridable: dict[str, str] = field(default_factory=dict)
     optional: list[str] = field(default_factory=list)
-    undeployed: set[str] = field(default_factory=set)
     undefined: set[str] = field(default_factory=set)
     always: bool = False
 
@@ -74,7 +72,6 @@ class Variables:
         """Set a variable, overriding all earlier sources."""
         self.values[name] = str(value).replace("\n", "")
         self.overridable.pop(name, None)
-        self.undeployed.discard(name)
 
     def applies_to(self, document: Document) -> bool:
         """Return whether Flux substitutes variables in an object. Without any variables, it does not."""
@@ -134,18 +131,13 @@ def _apply_operator(name: str, value: str, operator: str) -> str:
     return _mark(f"the operator after the variable `{name}` is not supported", name, operator)
 
 
-def load_variables(
-    post_build: Mapping[str, Any], find: Callable[[str, str], tuple[Document | None, bool]]
-) -> Variables:
-    """Collect the variables of `postBuild`.
-
-    `find(kind, name)` returns a ConfigMap or Secret, and whether any build deploys that object.
-    """
+def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Document | None]) -> Variables:
+    """Collect the variables of `postBuild`. `find(kind, name)` returns a ConfigMap or Secret."""
     variables = Variables(always=post_build.get("substituteStrategy") == "Always")
     for reference in as_list(post_build.get("substituteFrom")):
         kind, name = str(get_field(reference, "kind")), str(get_field(reference, "name"))
         label = f"{sanitize_text(kind)} `{sanitize_text(name)}`"
-        source, is_deployed = find(kind, name)
+        source = find(kind, name)
         if source is None:
             (variables.optional if get_field(reference, "optional") else variables.unknown).append(label)
             variables.overridable = dict.fromkeys(variables.values, label)
@@ -156,7 +148,6 @@ def load_variables(
                 variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}", key))
             else:
                 variables.define(key, value)
-        variables.undeployed.update(() if is_deployed else data)
     for key, value in as_mapping(post_build.get("substitute")).items():
         variables.define(
             key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string", key)

@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from kagent_apply.model.instance import (
-    AgentName,
     Failure,
     FailureReason,
     LifecycleStatus,
@@ -33,7 +32,6 @@ from kagent_apply.model.lifecycle import (
     repeat_creation,
 )
 
-AGENT = AgentName("payments", "python", "triage")
 OPERATIONS = st.sampled_from([*[Operation.SUSPEND, Operation.RESUME] * 3, Operation.CREATE, Operation.DELETE])
 """Weighted against DELETE, which ends the scenario."""
 END_MODEL_STATES = {

@@ -17,7 +17,6 @@ from tests.artifacts.git.repositories import git
 pytestmark = pytest.mark.process
 
 EVERY = dict.fromkeys(PAIRS, 0)
-NONE = dict.fromkeys(PAIRS)
 
 
 def pack(upstream: Upstream) -> None:

@@ -72,9 +72,6 @@ def test_random_bytes_are_rejected(data: bytes) -> None:
     assert error_message(lambda: read(data))
 
 
-PIECES = ["Bearer ", "Basic ", 'realm="', '"', "=", ",", "\\", "a", " "]
-
-
 @given(st.text() | st.from_regex(r"[a-z.:/\[\]A-Z@_-]{0,40}(:[a-z]{0,5})?", fullmatch=True))
 def test_random_reference_is_read_or_rejected(name: str) -> None:
     assert error_message(lambda: parse_reference(f"{name}@{DIGEST}")).isprintable()

@@ -202,9 +202,6 @@ def simple_plugin(**files: bytes) -> tuple[Library, Json]:
     return library, library.image(library.blob(ordinary_tar(content, "w")))
 
 
-READ = HermesManifest("triage")
-
-
 def test_tampered_layer_is_not_pinned() -> None:
     library = Library()
     layer = library.blob(ordinary_tar({"plugin.yaml": b"name: triage"}, "w"))

@@ -70,7 +70,6 @@ def compiled_agent(
     agent = agent or platform_agent()
     images = {plugin.image: plugin_image(plugin) for plugin in plugins}
     fields: dict[str, Any] = {
-        "selected": plugins,
         "rendered": plugins,
         "image_volumes": ImageVolumes(True, "kubeVersion"),
         "data": DATA,

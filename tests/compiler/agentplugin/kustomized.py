@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
-    digests = spec_digests(compiled.agent, *compiled.selected)
+    digests = spec_digests(compiled.agent, *(status.plugin for status in compiled.statuses))
     files = component_files(compiled)
     return agent_files(compiled, files, pin_agent(compiled, digests, "1.35", files))
 

@@ -37,7 +37,7 @@ def compiled(images: Mapping[str, PluginImage], *plugins: AgentPlugin) -> Compil
     source = document("PlatformAgent", "agent")
     agent = PlatformAgent(source.ref, {}, source)
     supported = ImageVolumes(supported=True, decided_by="annotation")
-    return CompiledAgent(agent, plugins, plugins, supported, {}, "", (), (), (), images)
+    return CompiledAgent(agent, plugins, supported, {}, "", (), (), (), images)
 
 
 def image(reference: str = EXACT, digest: str = NEW, note: str = "", **manifest: object) -> PluginImage:

@@ -91,7 +91,7 @@ def test_images_include_only_rendered_plugins() -> None:
 def test_plugins_of_other_agents_are_ignored() -> None:
     others = plugin("b", "another-agent", config=CONFIG), plugin("c", namespace="elsewhere", config=CONFIG)
     result = compile_plugins(plugin("a"), *others)
-    assert [found.name for found in result.selected] == ["a"]
+    assert [status.plugin.name for status in result.statuses] == ["a"]
     assert result.data == compile_plugins(plugin("a")).data
 
 
@@ -149,7 +149,7 @@ def test_rendered_plugins_are_ready_unless_shadowed_by_invalid_name(
     assert [found for found in result.rendered if found.name != "myplugin"] == [
         found for found in applied if found.name != "myplugin"
     ]
-    assert len(result.statuses) == len(result.selected) == len(plugins)
+    assert len(result.statuses) == len(plugins)
 
 
 @given(UNIQUE)

@@ -266,7 +266,7 @@ def test_pin_records_plugin_digests() -> None:
 
 def test_pin_includes_omitted_plugins() -> None:
     degraded = ready(BROKEN, phase="Degraded", reason="InvalidPluginName")
-    lock = pinned(selected=(BROKEN, PLUGIN), statuses=(degraded, ready(PLUGIN)))
+    lock = pinned(statuses=(degraded, ready(PLUGIN)))
     found = {entry.name: (entry.phase, entry.image is None) for entry in lock.plugins}
     assert found == {"my-plugin": ("Degraded", True), "stockout": ("Ready", False)}
 

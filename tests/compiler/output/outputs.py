@@ -166,10 +166,9 @@ class MemoryOutput:
         self._count()
         del self.files[path]
 
-    def remove_directory(self, path: str) -> bool:
+    def remove_directory(self, path: str) -> None:
         self._count()
         self.others.discard(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
-        return not any(name.startswith(f"{path}/") for name in self.files)
 
     def remove_tree(self, path: str) -> None:
         """Remove a tree one file at a time, so that a simulated crash leaves part of it."""

@@ -343,7 +343,7 @@ def test_incident_example_has_three_pairs() -> None:
         template("incident-researcher", **common),  # type: ignore[arg-type]
         template("incident-reviewer", **common),  # type: ignore[arg-type]
     )
-    assert {name: [part.path for part in graph.boundaries] for name, graph in found.items()} == {
+    assert {name: [part[0].path for part in graph.boundaries] for name, graph in found.items()} == {
         "agent-team/python-runtime/incident-coordinator": ["", "reviewer"],
         "agent-team/python-runtime/incident-researcher": [""],
         "agent-team/python-runtime/incident-reviewer": [""],
@@ -448,11 +448,9 @@ def templates_with_reason(graph: PairGraph, reason: str) -> set[str]:
 def test_every_node_is_in_exactly_one_boundary(edges: Edges) -> None:
     for graph in resolve_edges(edges).values():
         assert graph.tree is not None
-        members = [node for part in graph.boundaries for node in part.nodes]
+        members = [node for part in graph.boundaries for node in part]
         assert sorted(node.path for node in members) == sorted(node.path for node in graph.tree.nodes)
-        assert all(node.boundary == part.path for part in graph.boundaries for node in part.nodes)
-        declared = [node.path for part in graph.boundaries for node in part.dedicated]
-        assert sorted(declared) == sorted(part.path for part in graph.boundaries if part.path)
+        assert all(node.boundary == part[0].path for part in graph.boundaries for node in part)
 
 
 @given(_GRAPHS, st.randoms(use_true_random=False))

@@ -13,25 +13,22 @@ from tests.compiler.tree.build import DEDICATED, MCP, bind, graph_of, harness, s
 LEAF = template("leaf")
 
 
-def boundaries_of(*templates: AgentTemplate) -> list[tuple[str, list[str], list[str]]]:
-    return [
-        (part.path, [node.path for node in part.shared], [node.path for node in part.dedicated])
-        for part in graph_of("r", harness(), *templates).boundaries
-    ]
+def boundaries_of(*templates: AgentTemplate) -> list[list[str]]:
+    return [[node.path for node in part] for part in graph_of("r", harness(), *templates).boundaries]
 
 
 @pytest.mark.parametrize(
     ("templates", "expected"),
     [
-        pytest.param([template("r")], [("", [], [])], id="a root alone"),
+        pytest.param([template("r")], [[""]], id="a root alone"),
         pytest.param(
             [template("r", bind("leaf", "b"), bind("leaf", "a"))],
-            [("", ["b", "a"], [])],
+            [["", "b", "a"]],
             id="Shared children run with the root, in tree order",
         ),
         pytest.param(
             [template("r", bind("leaf", "a", DEDICATED))],
-            [("", [], ["a"]), ("a", [], [])],
+            [[""], ["a"]],
             id="a Dedicated child has a separate runtime",
         ),
         pytest.param(
@@ -39,7 +36,7 @@ def boundaries_of(*templates: AgentTemplate) -> list[tuple[str, list[str], list[
                 template("r", bind("s"), bind("leaf", "d", DEDICATED)),
                 template("s", bind("leaf", "e", DEDICATED)),
             ],
-            [("", ["s"], ["s/e", "d"]), ("s/e", [], []), ("d", [], [])],
+            [["", "s"], ["s/e"], ["d"]],
             id="Dedicated bindings of the head and of its Shared children",
         ),
         pytest.param(
@@ -48,14 +45,12 @@ def boundaries_of(*templates: AgentTemplate) -> list[tuple[str, list[str], list[
                 template("s", bind("d", isolation=DEDICATED)),
                 template("d", bind("leaf", "t"), bind("leaf", "e", DEDICATED)),
             ],
-            [("", ["s"], ["s/d"]), ("s/d", ["s/d/t"], ["s/d/e"]), ("s/d/e", [], [])],
+            [["", "s"], ["s/d", "s/d/t"], ["s/d/e"]],
             id="a Dedicated edge resets the Shared level",
         ),
     ],
 )
-def test_splits_tree_into_boundaries(
-    templates: list[AgentTemplate], expected: list[tuple[str, list[str], list[str]]]
-) -> None:
+def test_splits_tree_into_boundaries(templates: list[AgentTemplate], expected: list[list[str]]) -> None:
     assert boundaries_of(*templates, LEAF) == expected
     assert graph_of("r", harness(), *templates, LEAF).diagnostics == ()
 
