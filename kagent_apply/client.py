@@ -16,10 +16,11 @@ from google.rpc import error_details_pb2, status_pb2
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1 import checkpoints_pb2
-from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError, describe_os_error
+from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError
 from kagent_apply.names import resolve_agent
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import describe_os_error
 from kagent_render.common.net import Backoff, Deadline
 
 if TYPE_CHECKING:

@@ -51,8 +51,3 @@ class ServerUnreachableError(RequestError):
     """The client could not connect to the server."""
 
     exit_code = 2
-
-
-def describe_os_error(error: OSError) -> str:
-    """Return the cause of an OS error in lowercase, for use at the end of a message."""
-    return (error.strerror or "unknown error").lower()

@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Any
 import click
 
 import kagent_render
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
 from kagent_apply.preview.flags import HTTP_URL, LocalFlags, has_credential
 from kagent_apply.preview.servers import check_names
 from kagent_render.common.console import Command, option_section, path_option
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import describe_os_error
 
 if TYPE_CHECKING:
     from kagent_render import Project

@@ -15,7 +15,7 @@ import click
 
 import kagent_render
 from kagent_apply.cli.defaults import local_options, open_project, with_defaults
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
 from kagent_apply.preview.flags import LocalFlags
 from kagent_apply.preview.servers import McpOptions, check_names, open_replacements
 from kagent_apply.server.settings import ENV_PREFIX, ConfigFile, load_settings
@@ -31,7 +31,7 @@ from kagent_render.common.console import (
 )
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.common.errors import RenderError
+from kagent_render.common.errors import RenderError, describe_os_error
 
 _LOGGER: Final = logging.getLogger(__name__)
 

@@ -19,7 +19,8 @@ from a2a.types.a2a_pb2 import ROLE_USER, TASK_STATE_COMPLETED, Message, Part, St
 
 from kagent_apply.backends.local.processes import find_free_ports
 from kagent_apply.conformance.agents import RenderedAgent
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
+from kagent_render.common.errors import describe_os_error
 from kagent_runtime import protocol
 
 MEMBER_TOKEN: Final = "member-token-of-the-suite"  # noqa: S105 - a dummy value

@@ -13,7 +13,8 @@ import yaml
 
 from kagent_apply.conformance.agents import PROVIDERS
 from kagent_apply.conformance.suite import Result
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
+from kagent_render.common.errors import describe_os_error
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.compiler.capabilities import (
     CAPABILITY_TYPES,

@@ -26,11 +26,12 @@ from kagent_apply.backends.backend import Endpoint
 from kagent_apply.backends.container import read_container
 from kagent_apply.backends.local.processes import preloading
 from kagent_apply.client import Client
-from kagent_apply.errors import ConfigError, RequestError, describe_os_error
+from kagent_apply.errors import ConfigError, RequestError
 from kagent_apply.model.instance import InstanceName, PreparedRevision
 from kagent_apply.revisions.preview import Preview
 from kagent_apply.server.telemetry.logs import logging_to
 from kagent_apply.settings.model import Settings, state_directory
+from kagent_render.common.errors import describe_os_error
 from kagent_runtime.protocol import TERMINAL_STATES, WAITING_STATES
 
 if TYPE_CHECKING:

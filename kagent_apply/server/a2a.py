@@ -58,7 +58,7 @@ _A2A_REASONS: Final[dict[str, str]] = {
     Reason.INTERNAL: "INTERNAL_ERROR",
 }
 
-_UPDATE_SECONDS: Final = 120.0
+UPDATE_SECONDS: Final = 120.0
 
 _NO_PUSH: Final = RpcFailure(
     "FAILED_PRECONDITION",
@@ -309,7 +309,7 @@ def _update(call: RpcContext, instance: Instance) -> Instance:
     operations = call.dependencies.operations
     if operations.plan_update(instance) is None:
         return instance
-    return operations.update(instance.creator, instance_name(instance), min(call.timeout(), _UPDATE_SECONDS))
+    return operations.update(instance.creator, instance_name(instance), min(call.timeout(), UPDATE_SECONDS))
 
 
 async def _reject_push(_request: Any, _call: RpcContext) -> None:

@@ -7,20 +7,18 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final
 
 from kagent_apply.backends.backend import Endpoint
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.revisions.preview import Preview
+from kagent_apply.server.a2a import UPDATE_SECONDS
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.server.settings import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_apply.store.history import inherit_before
 from kagent_render.common.net import Deadline
-
-_UPDATE_SECONDS: Final = 120.0
 
 
 @contextmanager
@@ -101,7 +99,7 @@ class RunningServer:
 
     def update(self, creator: str, name: InstanceName) -> None:
         """Move an instance to its agent's current revision. Raise OperationError if that is refused."""
-        self._components.dependencies.operations.update(creator, name, _UPDATE_SECONDS)
+        self._components.dependencies.operations.update(creator, name, UPDATE_SECONDS)
 
     def copy_history(self, instance_id: str, source_id: str, before_task: str) -> None:
         """Give an unused instance another's turns before a task. Its actors catch up on the next turn."""

@@ -22,7 +22,7 @@ from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.conversations.tools import tools_app
-from kagent_apply.errors import ApplyError, ConfigError, describe_os_error
+from kagent_apply.errors import ApplyError, ConfigError
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.instances.lease import OperationLimits
@@ -64,6 +64,7 @@ from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.tasks import TaskStore
 from kagent_render import RenderError, __version__
+from kagent_render.common.errors import describe_os_error
 from kagent_render.common.net import Deadline
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
 from kagent_apply.instances.errors import abandoned_error
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import Instance, InstanceName, Operation, Share, State, new_share_token
+from kagent_apply.model.instance import Instance, Operation, Share, State, new_share_token
 from kagent_apply.model.requests import (
     encode_page_token,
     parse_create,
@@ -90,7 +90,9 @@ class InstanceHandlers:
         """Return an instance."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
         creator = call.authorize_instance(Verb.GET, name)
-        return api.GetAgentInstanceResponse(agent_instance=instance_message(self._get_owned(name, creator)))
+        return api.GetAgentInstanceResponse(
+            agent_instance=instance_message(self.dependencies.get_owned(name, creator))
+        )
 
     def list(
         self, request: api.ListAgentInstancesRequest, call: RpcContext
@@ -123,7 +125,7 @@ class InstanceHandlers:
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
         creator = call.authorize_instance(Verb.UPDATE, name)
         operations = self.dependencies.operations
-        instance = self._get_owned(name, creator) if call.owner else None
+        instance = self.dependencies.get_owned(name, creator) if call.owner else None
         # Suspending an instance first must not let its creator escape an operator's suspension.
         if instance is None or instance.status.state is not State.SUSPENDED:
             instance = operations.suspend(creator, name, call.timeout())
@@ -165,7 +167,7 @@ class InstanceHandlers:
         )
         name = parsed.instance
         caller = call.authorize(Verb.SHARE, name.namespace, f"{name.id}/shares")
-        self._get_owned(name, caller.subject)
+        self.dependencies.get_owned(name, caller.subject)
         token = new_share_token(self.dependencies.random_bytes)
         share = Share(
             id=self.dependencies.new_id(),
@@ -192,7 +194,7 @@ class InstanceHandlers:
         )
         name = parsed.instance
         caller = call.authorize(Verb.SHARE, name.namespace, f"{name.id}/shares")
-        self._get_owned(name, caller.subject)
+        self.dependencies.get_owned(name, caller.subject)
         items, next_page = paginate(self.dependencies.store.shares(name, parsed.page), parsed.page.limit)
         return api.ListAgentInstanceSharesResponse(
             shares=[share_message(item) for item in items], page=next_page
@@ -208,12 +210,6 @@ class InstanceHandlers:
             raise share_not_found()
         self.on_revoked(name.id)
         return api.RevokeAgentInstanceShareResponse()
-
-    def _get_owned(self, name: InstanceName, creator: str) -> Instance:
-        found = self.dependencies.store.instance(name)
-        if found is None or found.creator != creator or found.status.state is State.DELETED:
-            raise instance_not_found()
-        return found
 
 
 def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesRequest | list[FieldViolation]:

@@ -7,7 +7,6 @@ from dataclasses import astuple, dataclass
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
-from kagent_apply.model.instance import State
 from kagent_apply.model.requests import (
     DEFAULT_PAGE_SIZE,
     parse_instance_name,
@@ -16,7 +15,6 @@ from kagent_apply.model.requests import (
 )
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.server.auth.model import Verb
-from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 
 
@@ -72,9 +70,7 @@ class RevisionHandlers:
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
         call.dry_run = request.dry_run
         creator, operations = call.authorize_instance(Verb.UPDATE, name), self.dependencies.operations
-        before = self.dependencies.store.instance(name)
-        if before is None or before.creator != creator or before.status.state is State.DELETED:
-            raise instance_not_found()
+        before = self.dependencies.get_owned(name, creator)
         after = (
             operations.plan_update(before) or before
             if request.dry_run

@@ -23,13 +23,14 @@ from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import InstanceName, RandomBytes
+from kagent_apply.model.instance import Instance, InstanceName, RandomBytes, State
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.auth.authn import read_credentials
 from kagent_apply.server.auth.model import Authenticator, Authorizer, Caller, Verb
 from kagent_apply.server.errors import (
     deadline_exceeded,
+    instance_not_found,
     invalid_argument,
     permission_denied,
 )
@@ -68,6 +69,13 @@ class Dependencies:
     now: Callable[[], datetime] = lambda: datetime.now(UTC)
     new_id: Callable[[], str] = lambda: str(uuid.uuid4())
     random_bytes: RandomBytes = secrets.token_bytes
+
+    def get_owned(self, name: InstanceName, creator: str) -> Instance:
+        """Return an instance of `creator`. Deleted instances and those of others are reported as missing."""
+        found = self.store.instance(name)
+        if found is None or found.creator != creator or found.status.state is State.DELETED:
+            raise instance_not_found()
+        return found
 
 
 async def _no_stream(_message: Message) -> None:

@@ -14,8 +14,9 @@ from typing import Any
 import grpc
 
 from kagent_apply.background import FailureLog
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError
 from kagent_apply.settings.model import Settings
+from kagent_render.common.errors import describe_os_error
 
 _RELOAD_FAILED = "cannot reload the TLS files; still using the previous certificate"
 

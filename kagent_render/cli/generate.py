@@ -20,7 +20,7 @@ from kagent_render.cli.report import format_subject_counts, print_diagnostics, p
 from kagent_render.common.console import Command, ExitCode
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.errors import RenderError
+from kagent_render.common.errors import RenderError, describe_os_error
 from kagent_render.gitops.argocd import (
     announce_parameters,
     discover_roots,
@@ -77,7 +77,7 @@ def _write_stdout(data: bytes) -> None:
     except BrokenPipeError:
         raise
     except OSError as error:
-        raise RenderError(f"cannot write to stdout: {(error.strerror or 'unknown error').lower()}") from None
+        raise RenderError(f"cannot write to stdout: {describe_os_error(error)}") from None
 
 
 def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple[CliOptions, bool]:

@@ -15,3 +15,8 @@ class RenderError(Exception):
         super().__init__(message)
         self.message = message
         self.hint = hint
+
+
+def describe_os_error(error: OSError) -> str:
+    """Return the cause of an OS error in lowercase, for use at the end of a message."""
+    return (error.strerror or "unknown error").lower()

@@ -13,6 +13,9 @@ from typing import Final, Protocol
 from kagent_render.common.errors import RenderError
 from kagent_render.common.values import value_class
 
+UNSAFE_SEGMENTS: Final = frozenset(("", ".", ".."))
+"""The path segments that do not name an entry of their directory."""
+
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
 """Default size limit for reading a file."""
 

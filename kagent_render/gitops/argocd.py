@@ -17,11 +17,12 @@ from kagent_render.common.fs import ReadError
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.pipeline.roots import list_root_paths
 from kagent_render.sources.discovery import contains_primary_object
+from kagent_render.sources.files.checkout import CHART_FILE, KUSTOMIZATION_NAMES, is_within
 from kagent_render.sources.files.readers import WorkTree
 
 PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 
-_NATIVE_TOOL_FILES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization", "Chart.yaml")
+_NATIVE_TOOL_FILES: Final = (*KUSTOMIZATION_NAMES, CHART_FILE)
 """Files that make Argo CD build a directory with kustomize or Helm."""
 
 _MAX_TOOLTIP_ROOTS: Final = 20
@@ -60,19 +61,15 @@ def discover_roots(path: Path) -> list[str]:
     if any(os.path.lexists(path / name) for name in _NATIVE_TOOL_FILES):
         return []
 
-    if not _are_subdirectories(roots):
+    if any(is_within(root, "..") for root in roots):
         return roots if _has_agent_manifests(path) else []
     return [] if _has_only_other_manifests(path) else roots
-
-
-def _are_subdirectories(roots: list[str]) -> bool:
-    return not any(root == ".." or root.startswith("../") for root in roots)
 
 
 def announce_parameters(path: Path) -> str:
     """Return the JSON description of the `path` parameter for the Argo CD user interface."""
     roots = list_root_paths(path)
-    below = [root for root in roots if root != ".." and not root.startswith("../")]
+    below = [root for root in roots if not is_within(root, "..")]
     names = format_list(map(printable, below), _MAX_TOOLTIP_ROOTS)
     announced = {
         "name": "path",

@@ -38,6 +38,7 @@ from kagent_render.pipeline.render import plan_write
 from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import GitOutputReader, Root
 from kagent_render.pipeline.sync import OutputDiff, compare_output
+from kagent_render.sources.files.checkout import is_within
 from kagent_render.sources.git.writer import ExecutableContent
 
 
@@ -57,8 +58,7 @@ class SourceCommit:
         """Return whether `project` is being rendered, or was deleted from within the selected path."""
         if any(root.repo_path == project for root in self.roots):
             return True
-        outer, inner = sorted((project, self.selected_path), key=len)
-        selected = not outer or f"{inner}/".startswith(f"{outer}/")
+        selected = is_within(project, self.selected_path) or is_within(self.selected_path, project)
         return selected and not self.files.exists(config_path(project))
 
 

@@ -19,7 +19,13 @@ from types import TracebackType
 from typing import Final, Self
 
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
+from kagent_render.common.fs import (
+    UNSAFE_SEGMENTS,
+    OutputBlockedError,
+    OutputEntry,
+    OutputEntryKind,
+    OutputError,
+)
 from kagent_render.compiler.output.layout import (
     MAX_OUTPUT_DEPTH,
     parent_directories,
@@ -33,7 +39,6 @@ _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os
 _READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FILE_MODE: Final = 0o644
 _EXECUTABLE_MODE: Final = 0o755
-_UNSAFE_SEGMENTS: Final = frozenset({"", ".", ".."})
 _NO_SPACE_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
 _SYMLINK_ERRORS: Final = (errno.ELOOP, errno.ENOTDIR, errno.EMLINK)
 
@@ -216,7 +221,7 @@ def _join(prefix: str, name: str) -> str:
 
 def _segments(path: str) -> list[str]:
     segments = path.split("/") if path else []
-    if "\0" in path or not _UNSAFE_SEGMENTS.isdisjoint(segments):
+    if "\0" in path or not UNSAFE_SEGMENTS.isdisjoint(segments):
         raise ValueError(f"`{path}` is not a plain relative path")
     return segments
 

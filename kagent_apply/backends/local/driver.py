@@ -25,7 +25,7 @@ from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.local.echo import EchoRunner
 from kagent_apply.backends.local.processes import ProcessRunner
 from kagent_apply.backends.local.secrets import Secrets
-from kagent_apply.errors import ApplyError, describe_os_error
+from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverError,
@@ -35,6 +35,7 @@ from kagent_apply.model.errors import (
 )
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.settings.model import Settings
+from kagent_render.common.errors import describe_os_error
 from kagent_render.common.net import Deadline
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
 from kagent_runtime import ENGINES, missing_extra

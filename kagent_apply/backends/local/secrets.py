@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import yaml
 
-from kagent_apply.errors import describe_os_error
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential
+from kagent_render.common.errors import describe_os_error
 
 _HINT: Final = "generate it with `kubectl create secret generic NAME ... --dry-run=client -o yaml`"
 

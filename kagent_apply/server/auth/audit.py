@@ -15,12 +15,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
+from kagent_apply.server.auth.files import UNSAFE_MODE_BITS
 from kagent_apply.server.auth.model import AccessConfigError, Caller, Verb, Warn
 
 _MAX_VALUE_CHARS: Final = 300
 """The length at which fields of an audit record are truncated. Only invalid requests have longer values."""
-
-_UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +112,7 @@ def open_audit_file(path: str) -> int:
         message = f"cannot open the audit log: {cause.lower()}"
         raise AuditFileError(message, "check the path and permissions; symlinks are not allowed") from None
     status = os.fstat(descriptor)
-    if not stat.S_ISREG(status.st_mode) or status.st_mode & _UNSAFE_MODE_BITS:
+    if not stat.S_ISREG(status.st_mode) or status.st_mode & UNSAFE_MODE_BITS:
         os.close(descriptor)
         message = "the audit log is not a regular file, or its permissions are too open"
         raise AuditFileError(message, "use a regular file and run `chmod 640` on it")
@@ -132,13 +131,8 @@ class AuditLog:
         self._warn = warn
         self._lock = threading.Lock()
         self._descriptor = open_descriptor()
-        self._lost = self._unreported_losses = 0
+        self.lost = self._unreported_losses = 0
         self._partial_line = _ends_mid_line(self._descriptor)
-
-    @property
-    def lost(self) -> int:
-        """The number of records that could not be written."""
-        return self._lost
 
     def write(self, record: RpcRecord) -> None:
         """Append a record, or count it as lost if the write fails."""
@@ -189,7 +183,7 @@ class AuditLog:
     def _record_loss(self) -> None:
         if not self._unreported_losses:
             self._warn("cannot write to the audit log, so requests are not recorded; check disk space")
-        self._lost += 1
+        self.lost += 1
         self._unreported_losses += 1
 
     def _record_success(self) -> None:

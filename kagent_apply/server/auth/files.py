@@ -15,9 +15,9 @@ from typing import Annotated, Any, Final, Generic, Literal, TypeVar, get_args
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
 
-from kagent_apply.errors import describe_os_error
 from kagent_apply.server.auth.model import AccessConfigError, Clock, Warn, is_valid_name
 from kagent_render.common.diagnostics.wording import unknown_field_hint
+from kagent_render.common.errors import describe_os_error
 from kagent_render.common.formats.document import Locator
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 
@@ -27,7 +27,7 @@ MAX_ITEMS: Final = 10_000
 
 _MAX_PROBLEMS: Final = 20
 _POLL_SECONDS: Final = 1.0
-_UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
+UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
 
 _MESSAGES: Final = {
     "missing": ("is required", "add the field"),
@@ -76,7 +76,7 @@ def _read_file(path: str, *, private: bool) -> bytes:
         status = Path(path).stat()
         if not stat.S_ISREG(status.st_mode):
             raise _file_error(path, "not a regular file", "check the path")
-        if private and status.st_mode & _UNSAFE_MODE_BITS:
+        if private and status.st_mode & UNSAFE_MODE_BITS:
             hint = "run `chmod 640`; in Kubernetes set `defaultMode: 0440` and `fsGroup`"
             raise _file_error(path, "the file is group-writable or accessible to other users", hint)
         if status.st_mode & stat.S_IWOTH:

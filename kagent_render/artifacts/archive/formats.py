@@ -9,7 +9,6 @@ import tarfile
 import zipfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from enum import Enum
 from typing import Final
 
 from kagent_render.artifacts.archive.compression import Compression, decompress
@@ -27,27 +26,20 @@ _ZIP_UTF8_NAME: Final = 0x0800
 _ZIP_UNIX_SYSTEMS: Final = (3, 19)  # Unix and macOS, which store a file mode
 
 
-class ArchiveFormat(Enum):
-    """A supported archive format. Each value lists the format's file extensions."""
-
-    ZIP = (".zip",)
-    TAR = (".tar",)
-    TAR_GZIP = (".tar.gz", ".tgz")
-    TAR_ZSTD = (".tar.zst", ".tzst")
-
-
-_COMPRESSIONS: Final = {
-    ArchiveFormat.TAR: Compression.NONE,
-    ArchiveFormat.TAR_GZIP: Compression.GZIP,
-    ArchiveFormat.TAR_ZSTD: Compression.ZSTD,
+_TAR_COMPRESSIONS: Final = {
+    ".tar": Compression.NONE,
+    ".tar.gz": Compression.GZIP,
+    ".tgz": Compression.GZIP,
+    ".tar.zst": Compression.ZSTD,
+    ".tzst": Compression.ZSTD,
 }
 
 
-def detect_format(name: str) -> ArchiveFormat:
-    """Return the format for a file name. Raises ArchiveError if the extension is not supported."""
-    for candidate in ArchiveFormat:
-        if name.lower().endswith(candidate.value):
-            return candidate
+def detect_format(name: str) -> str:
+    """Return the extension of an archive's file name. Raises ArchiveError if it is not supported."""
+    for extension in (".zip", *_TAR_COMPRESSIONS):
+        if name.lower().endswith(extension):
+            return extension
     raise ArchiveError(Violation.UNKNOWN_FORMAT)
 
 
@@ -58,14 +50,14 @@ def read_archive(archive: bytes, name: str, limits: SizeLimits | None = None) ->
         ArchiveError: The archive is malformed, unsafe or too large.
     """
     limits = limits or SizeLimits()
-    archive_format = detect_format(name)
+    extension = detect_format(name)
     if len(archive) > limits.archive:
         raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
     tree, meter = FileTree(limits), SizeMeter(limits, len(archive))
-    if archive_format is ArchiveFormat.ZIP:
+    if extension == ".zip":
         _add_zip(tree, archive, meter)
     else:
-        add_tar(tree, archive, _COMPRESSIONS[archive_format], meter)
+        add_tar(tree, archive, _TAR_COMPRESSIONS[extension], meter)
     return tree.to_package()
 
 

@@ -31,7 +31,7 @@ _SLOW_PATH_NUMBERS: Final = tuple(
 )
 _NON_BMP: Final = re.compile("[\U00010000-\U0010ffff]")
 _INVALID_IN_YAML: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
-_UNPAIRED_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+UNPAIRED_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 _MAX_DEPTH: Final = 100
 
@@ -99,7 +99,7 @@ def _encode(value: Any, encoder: json.JSONEncoder) -> str:
     except (TypeError, ValueError, RecursionError):
         return _encode_in_python(value, encoder)
     needs_slow_path = any(pattern.search(text) for pattern in _SLOW_PATH_NUMBERS) or (
-        not text.isascii() and (_NON_BMP.search(text) or _UNPAIRED_SURROGATE.search(text))
+        not text.isascii() and (_NON_BMP.search(text) or UNPAIRED_SURROGATE.search(text))
     )
     return _encode_in_python(value, encoder) if needs_slow_path else text
 
@@ -124,7 +124,7 @@ def _format_mapping(value: dict[Any, Any], path: FieldPath, canonical: bool) -> 
     for key in value:
         if not isinstance(key, str):
             raise CanonicalFormError(path, "has a key that is not a string")
-        if _UNPAIRED_SURROGATE.search(key):
+        if UNPAIRED_SURROGATE.search(key):
             raise CanonicalFormError(path, "has a key with an unpaired surrogate")
     members = []
     for key in sorted(value, key=_utf16_units) if canonical else value:
@@ -138,7 +138,7 @@ def _utf16_units(key: str) -> bytes:
 
 def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
     if isinstance(value, str):
-        if _UNPAIRED_SURROGATE.search(value):
+        if UNPAIRED_SURROGATE.search(value):
             raise CanonicalFormError(path, "contains an unpaired surrogate")
         return encode_basestring(value)
     if value is None or isinstance(value, bool):

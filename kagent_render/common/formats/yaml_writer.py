@@ -13,7 +13,7 @@ import re
 from json.encoder import encode_basestring
 from typing import Any, Final
 
-from kagent_render.common.formats.json import MAX_SAFE_INTEGER, CanonicalFormError
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER, UNPAIRED_SURROGATE, CanonicalFormError
 from kagent_render.common.formats.yaml_scalars import resolve_plain
 
 MAX_SIMPLE_KEY_LENGTH: Final = 128
@@ -25,7 +25,6 @@ _MAX_CACHED_LENGTH: Final = 128
 _UNSAFE: Final = "\0-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff\ufffe\uffff"
 _SURROGATES: Final = "\ud800-\udfff"
 _TO_ESCAPE: Final = re.compile(f"[{_UNSAFE}]")
-_UNPAIRED_SURROGATE: Final = re.compile(f"[{_SURROGATES}]")
 _PLAIN: Final = re.compile(
     rf"""
     (?! (?: ~ | null | true | false | yes | no | on | off | y | n | = | <<
@@ -131,7 +130,7 @@ def _format_inline_string(text: str) -> str:
     quoted = encode_basestring(text)
     if text.isascii() and "\x7f" not in text:
         return quoted
-    if _UNPAIRED_SURROGATE.search(text):
+    if UNPAIRED_SURROGATE.search(text):
         raise CanonicalFormError((), "contains an unpaired surrogate")
     return _TO_ESCAPE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
 

@@ -60,14 +60,13 @@ def unquote_character(literal: str) -> int:
         EvaluationError: The constant is malformed.
     """
     inner = literal[1:-1]
-    if not inner.startswith("\\"):
-        if len(inner) != 1:
-            raise EvaluationError("a character constant must contain exactly one character")
+    if inner.startswith("\\"):
+        value, _, end = _parse_escape(inner, 0, "'")
+        if end == len(inner):
+            return value
+    elif len(inner) == 1:
         return ord(inner)
-    value, _, end = _parse_escape(inner, 0, "'")
-    if end != len(inner):
-        raise EvaluationError("a character constant must contain exactly one character")
-    return value
+    raise EvaluationError("a character constant must contain exactly one character")
 
 
 def _parse_escape(text: str, pos: int, quote: str) -> tuple[int, bool, int]:

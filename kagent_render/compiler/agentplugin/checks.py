@@ -21,7 +21,7 @@ from kagent_render.compiler.agentplugin.model import (
     PullFailure,
     is_cluster_profile,
 )
-from kagent_render.compiler.agentplugin.status import BUILT_IN_PLUGINS, report_degraded
+from kagent_render.compiler.agentplugin.status import BUILT_IN_PLUGINS, IMAGE_FIELD, report_degraded
 from kagent_render.manifests.hub import AgentPlugin
 from kagent_render.manifests.source_identity import abbreviate_hashes
 
@@ -29,8 +29,6 @@ _PROFILE_FIELD: Final = ("spec", "targetProfile")
 
 BUNDLED_PLUGINS: Final = frozenset((*BUILT_IN_PLUGINS, "agent_roster", "legacy_slash_commands"))
 """The plugins included in the agent's own image. Other plugins may depend on them."""
-
-_IMAGE_FIELD: Final = ("spec", "image")
 
 
 def check_agent(
@@ -215,7 +213,7 @@ def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Dia
     if image.note:
         yield plugin.document.diagnostic(
             Reason.PLUGIN_IMAGE_MISMATCH,
-            _IMAGE_FIELD,
+            IMAGE_FIELD,
             f"the contents of `{plugin.image}` were not checked: {image.note}",
             hint="check that the image has `plugin.yaml` and `__init__.py` at its root",
             severity=Severity.INFO,
@@ -288,4 +286,4 @@ def _dependency_hint(plugin: AgentPlugin, plugins: list[str], env: list[str]) ->
 
 
 def _image_warning(plugin: AgentPlugin, reason: Reason, message: str, hint: str) -> Diagnostic:
-    return plugin.document.diagnostic(reason, _IMAGE_FIELD, message, hint=hint, severity=Severity.WARNING)
+    return plugin.document.diagnostic(reason, IMAGE_FIELD, message, hint=hint, severity=Severity.WARNING)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Final
 
+from kagent_render.common.diagnostics.ci import truncate
 from kagent_render.common.diagnostics.model import (
     Diagnostic,
     FieldPath,
@@ -476,7 +477,7 @@ def _config_diagnostic(
 
 def format_names(names: Sequence[str]) -> str:
     """Format names for a message, such as "`a`, `b` and 3 more"."""
-    shown = [f"`{_truncate_name(name)}`" for name in names[:_MAX_NAMES_SHOWN]]
+    shown = [f"`{truncate(name, _MAX_SHOWN_LENGTH)}`" for name in names[:_MAX_NAMES_SHOWN]]
     if len(names) > _MAX_NAMES_SHOWN:
         return f"{', '.join(shown)} and {len(names) - _MAX_NAMES_SHOWN:,} more"
     return join_words(shown, "and")
@@ -485,7 +486,3 @@ def format_names(names: Sequence[str]) -> str:
 def format_paths(paths: Sequence[FieldPath]) -> str:
     """Format config key paths for a message."""
     return format_names([format_field(path) for path in paths])
-
-
-def _truncate_name(name: str) -> str:
-    return name if len(name) <= _MAX_SHOWN_LENGTH else f"{name[: _MAX_SHOWN_LENGTH - 1]}…"

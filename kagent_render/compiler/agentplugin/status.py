@@ -95,7 +95,7 @@ _UNSUPPORTED: Final = {
 }
 
 _NAME_FIELD: Final = ("metadata", "name")
-_IMAGE_FIELD: Final = ("spec", "image")
+IMAGE_FIELD: Final = ("spec", "image")
 _AGENT_FIELD: Final = ("spec", "agentRef")
 _INVALID_NAME_CHARACTERS: Final = re.compile(r"^[0-9]+|[^a-z0-9]")
 
@@ -344,7 +344,7 @@ def _report_unsupported(plugin: AgentPlugin, compiled: CompiledAgent) -> Diagnos
     cause, hint = _UNSUPPORTED[compiled.image_volumes.decided_by]
     return plugin.document.diagnostic(
         Reason.IMAGE_VOLUME_UNSUPPORTED,
-        _IMAGE_FIELD,
+        IMAGE_FIELD,
         f"the plugin is enabled, but its image is not mounted: {cause}",
         hint=hint.format(agent=compiled.agent.name),
     )
@@ -354,7 +354,7 @@ def _report_pull_failure(plugin: AgentPlugin, compiled: CompiledAgent, failure: 
     image = f"`{plugin.image}`" if plugin.image else "an empty reference"
     return plugin.document.diagnostic(
         Reason.IMAGE_PULL_FAILED,
-        _IMAGE_FIELD,
+        IMAGE_FIELD,
         f"{image} cannot be pulled, so the plugin is omitted to let PlatformAgent"
         f" `{compiled.agent.name}` start: {failure.cause}",
         hint=failure.hint or "push the image, or correct `spec.image`",

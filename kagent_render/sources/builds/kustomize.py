@@ -26,6 +26,7 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
 from kagent_render.sources.builds.built import BuildError, build_diagnostic, parse_built
+from kagent_render.sources.builds.overlays import INCLUDE_FIELDS
 from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
 from kagent_render.sources.builds.secrets import (
     blank_file,
@@ -38,9 +39,8 @@ from kagent_render.sources.files.checkout import Checkout, is_kustomization, rea
 from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
 
 # kustomize accepts field names in any case, so these are in lower case.
-_INCLUDE_FIELDS: Final = ("resources", "bases", "components")
 _PLUGIN_FIELDS: Final = ("generators", "transformers", "validators")
-_INERT_FIELDS: Final = ("apiversion", "kind", "metadata", "sortoptions", *_INCLUDE_FIELDS)
+_INERT_FIELDS: Final = ("apiversion", "kind", "metadata", "sortoptions", *INCLUDE_FIELDS)
 _PATH_LIST_FIELDS: Final = ("crds", "configurations")
 _ENTRY_FIELDS: Final = ("patches", "patchesjson6902", "configmapgenerator", "secretgenerator", "openapi")
 _FIELDS_WITHOUT_PATHS: Final = (
@@ -217,7 +217,7 @@ class _Scanner:
                 kept[key] = [
                     entry for index, entry in enumerate(entries) if self._scan_or_drop(key, index, entry)
                 ]
-            elif key in _INCLUDE_FIELDS:
+            elif key in INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
                 self._scan_entry(key, (key,), content)
             elif self._scan_entry(key, (key,), content):
@@ -234,7 +234,7 @@ class _Scanner:
         self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
 
     def _scan_or_drop(self, key: str, index: int, entry: Any) -> bool:
-        if not self._planner.is_lenient or key not in (*_INCLUDE_FIELDS, *_PLUGIN_FIELDS, "helmcharts"):
+        if not self._planner.is_lenient or key not in (*INCLUDE_FIELDS, *_PLUGIN_FIELDS, "helmcharts"):
             return self._scan_entry(key, (key, index), entry)
         part = BuildPlan(self._plan.path)
         is_kept = _Scanner(self._planner, part, self._locate)._scan_entry(key, (key, index), entry)
@@ -249,7 +249,7 @@ class _Scanner:
         """Check one entry of a kustomization field, and return whether to pass it on to kustomize."""
         if entry is None:
             return False
-        if key in _INCLUDE_FIELDS:
+        if key in INCLUDE_FIELDS:
             return self._include(at, self._resolve(at, entry), is_component=key == "components")
         if key in _PLUGIN_FIELDS:
             return self._scan_plugins(at, entry)

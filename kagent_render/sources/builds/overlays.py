@@ -21,8 +21,8 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, walk_strings
 from kagent_render.sources.files.checkout import is_kustomization, is_within
 
-_INCLUDE_FIELDS: Final = ("resources", "bases", "components")
-_INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *_INCLUDE_FIELDS))
+INCLUDE_FIELDS: Final = ("resources", "bases", "components")
+_INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *INCLUDE_FIELDS))
 _LABEL_EQUALS: Final = re.compile(r"\s*([\w./-]+)\s*==?\s*([\w.-]*)\s*")
 # Matches selectors that consist of a name and `.*` wildcards. Other regular expressions could be very slow
 # to evaluate, so they are assumed to select every object.
@@ -76,7 +76,7 @@ class Kustomizations:
 
     def includes(self, directory: str) -> bool:
         """Return whether a kustomization is inside `directory`, or lists it or a path inside it."""
-        listed = (path for each in self._by_directory.values() for path in _included(each, _INCLUDE_FIELDS))
+        listed = (path for each in self._by_directory.values() for path in _included(each, INCLUDE_FIELDS))
         return any(is_within(path, posixpath.normpath(directory)) for path in (*self._by_directory, *listed))
 
     def patch_files(self) -> set[str]:
@@ -89,7 +89,7 @@ class Kustomizations:
                 *as_list(each.value.get("patchesStrategicMerge")),
             ]
             patches.update(_resolve(each, name) for name in names if isinstance(name, str))
-            resources.update(_included(each, _INCLUDE_FIELDS))
+            resources.update(_included(each, INCLUDE_FIELDS))
         return patches - resources
 
     def report_changes(self, objects: Mapping[str, Sequence[Document]]) -> Iterator[Diagnostic]:
@@ -118,7 +118,7 @@ class Kustomizations:
     ) -> Iterator[tuple[str, Document, str, Document]]:
         for directory in self._by_directory:
             reached = [
-                item for path in self._reach(directory, _INCLUDE_FIELDS) for item in objects.get(path, ())
+                item for path in self._reach(directory, INCLUDE_FIELDS) for item in objects.get(path, ())
             ]
             # A Component transforms the resources of the kustomization that includes it.
             for each in filter(None, map(self._by_directory.get, self._reach(directory, ("components",)))):

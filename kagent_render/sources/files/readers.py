@@ -15,9 +15,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.common.errors import RenderError
+from kagent_render.common.errors import RenderError, describe_os_error
 from kagent_render.common.fs import (
     MAX_READ_BYTES,
+    UNSAFE_SEGMENTS,
     Listing,
     MergeConflictError,
     Reader,
@@ -65,7 +66,6 @@ _Entry = tuple[int, "ObjectID", "Repo"]
 """A mode, an object ID, and the repository or submodule that contains the object."""
 
 _BUILD_SETTINGS: Final = re.compile(r"\.(\w+ignore|argocd-source[^/]*)$")
-_UNSAFE: Final = frozenset(("", ".", ".."))
 
 
 class WorkTree:
@@ -92,7 +92,7 @@ class WorkTree:
             except FileNotFoundError:
                 continue
             except OSError as error:
-                unreadable.append(ReadError(current, f"cannot be read: {_describe_os_error(error)}"))
+                unreadable.append(ReadError(current, f"cannot be read: {describe_os_error(error)}"))
                 continue
             paths += found
             pending += [path for path in directories if path not in without]
@@ -127,7 +127,7 @@ class WorkTree:
         try:
             return self._read(path, limit)
         except OSError as error:
-            raise ReadError(path, f"cannot be read: {_describe_os_error(error)}") from None
+            raise ReadError(path, f"cannot be read: {describe_os_error(error)}") from None
 
     def exists(self, path: str) -> bool:
         """Return whether `path` is a regular file."""
@@ -209,10 +209,6 @@ def _is_utf8(name: str) -> bool:
     except UnicodeEncodeError:
         return False
     return True
-
-
-def _describe_os_error(error: OSError) -> str:
-    return (error.strerror or "unknown error").lower()
 
 
 def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
@@ -462,7 +458,7 @@ def _read_tree(top: Repo, directory: str, entry: _Entry) -> dict[str, _Entry]:
     return {
         name: _enter_submodule(top, prefix + name, (item.mode, item.sha, repository))
         for item in items
-        if (name := item.path.decode(errors="surrogateescape")) not in _UNSAFE and "/" not in name
+        if (name := item.path.decode(errors="surrogateescape")) not in UNSAFE_SEGMENTS and "/" not in name
     }
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from kagent_render.common.fs import UNSAFE_SEGMENTS
 from kagent_render.sources.git.errors import ObjectError
 
 MAX_HISTORY_DEPTH: Final = 32
@@ -23,7 +24,6 @@ MAX_TREE_BYTES: Final = 8 << 20
 _REF: Final = re.compile(r"[^\x00-\x20\x7f~^:?*\[\\/.@-][^\x00-\x20\x7f~^:?*\[\\]{0,250}")
 
 _OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
-_UNSAFE_NAMES: Final = frozenset(("", ".", ".."))
 _SUBMODULE_MODE: Final = 0o160000
 
 
@@ -166,6 +166,6 @@ def read_tree(tree: str, data: bytes) -> Mapping[str, TreeEntry]:
     entries: dict[str, TreeEntry] = {}
     for raw, entry in iter_tree(tree, data):
         name = raw.decode(errors="ignore")
-        if name.encode() == raw and name not in _UNSAFE_NAMES and "/" not in name:
+        if name.encode() == raw and name not in UNSAFE_SEGMENTS and "/" not in name:
             entries.setdefault(name, entry)
     return entries
