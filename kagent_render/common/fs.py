@@ -13,6 +13,9 @@ from typing import Final, Protocol
 from kagent_render.common.errors import RenderError
 from kagent_render.common.values import value_class
 
+UNSAFE_SEGMENTS: Final = frozenset(("", ".", ".."))
+"""The path segments that do not name an entry of their directory."""
+
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
 """Default size limit for reading a file."""
 
@@ -311,6 +314,6 @@ class OutputDirectory(OutputReader, Protocol):
         """Remove a file."""
         ...
 
-    def remove_directory(self, path: str) -> bool:
-        """Remove a directory if it is empty, and return whether it is now absent."""
+    def remove_directory(self, path: str) -> None:
+        """Remove a directory if it exists and is empty."""
         ...
