@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -25,8 +26,9 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.compiler.agentplugin.model import AgentOutcome
 from kagent_render.compiler.output.layout import Owner
-from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.v0.model import V0Agent
 from kagent_render.graph.overview import Overview, list_overviews
 from kagent_render.manifests.objects import get_field
@@ -66,7 +68,7 @@ class Selection:
                         profiles.append(profile)
         if not profiles:
             profiles.append(Profile(self.access[0].environment, "", ProjectSettings()))
-            profiles[0].add_unknown("", Step("nothing deploys the agent as it is compiled"))
+            profiles[0].add_unknown("", Step("nothing deploys the agent as it is compiled"), is_missing=True)
         return profiles
 
     def list_overviews(self, *, is_alone: bool) -> list[Overview]:
@@ -85,10 +87,10 @@ class Selection:
             has_steps: Add `paths`, which arranges the `via` of all abilities for display.
         """
         agents: list[dict[str, Any]] = []
-        settings = {} if is_brief else dict(_describe_settings(self))
         summaries: dict[Hashable, list[dict[str, Any]]] = {}  # Many agents have the same tools.
         for owner in self.agents:
             identity = {"id": self.agents[owner], "namespace": owner.namespace, "project": self.name}
+            settings = {} if is_brief else _describe_settings(self._outcomes[owner])
             # Environments in which the agent can do the same share one entry.
             entries: dict[str, dict[str, Any]] = {}
             for profile in self.find_profiles(owner):
@@ -96,7 +98,11 @@ class Selection:
                     summaries[key] = describe_abilities(profile, has_paths=False)
                 summary = summaries[key]
                 ends = {"/".join(end) for server in profile.servers for end in server.route.dead_ends}
+                labels = as_mapping(
+                    get_field(profile.document and profile.document.value, "metadata", "labels")
+                )
                 access: dict[str, Any] = {
+                    "labels": {name: str(value) for name, value in labels.items()},
                     "deployed": profile.environment.is_deployed(profile.document),
                     "deadEnds": sorted(ends),
                     "disabledTools": profile.list_disabled_tools(),
@@ -106,11 +112,18 @@ class Selection:
                     access["paths"] = describe_paths(profile)
                 entry = entries.setdefault(
                     repr([summary, access["deployed"]]),
-                    {**identity, "environment": "", **access, **settings.get(owner, {})},
+                    {**identity, "environment": "", **access, **settings},
                 )
                 entry["environment"] = f"{entry['environment']}, {profile.environment.name}".strip(", ")
             agents += entries.values()
         return agents
+
+    @cached_property
+    def _outcomes(self) -> dict[Owner, PairOutcome | V0Agent | AgentOutcome]:
+        return {
+            **{outcome.pair: outcome for outcome in self.preparation.outcomes},
+            **{outcome.ref: outcome for outcome in self.preparation.platform_agents.outcomes},
+        }
 
     @cached_property
     def _manifests(self) -> dict[tuple[str, str], list[Document]]:
@@ -154,9 +167,7 @@ class AccessReport:
 
     def __init__(self, projects: Sequence[Selection]) -> None:
         self.projects = projects
-        self._profiles: list[Profile] = []
-        for project in projects:
-            self._profiles += project.profiles
+        self.profiles = list(chain.from_iterable(project.profiles for project in projects))
 
     @cached_property
     def agents(self) -> list[dict[str, Any]]:
@@ -166,13 +177,18 @@ class AccessReport:
     @cached_property
     def installations(self) -> list[dict[str, Any]]:
         """The login mode, shells and entrances of each environment."""
-        selected = set(self._profiles)
+        selected = set(self.profiles)
         installations = []
         for access in dict.fromkeys(access for project in self.projects for access in project.access):
             # kagent's own Services belong to no agent.
             profiles = [profile for profile in access.profiles if profile in selected or not profile.document]
+            installation = describe_installation(access.environment, access.installation.login_mode, profiles)
+            parts = [
+                *access.installation.controllers,
+                *(profile.document for profile in profiles if profile.document),
+            ]
             installations.append(
-                describe_installation(access.environment, access.installation.login_mode, profiles)
+                {**installation, "deployed": any(map(access.environment.is_deployed, parts))}
             )
         return installations
 
@@ -187,7 +203,7 @@ class AccessReport:
 
     def exit_code(self, *, strict: bool) -> ExitCode:
         """Return a failure after an error, or if gaps leave nothing to show. With `strict`, any gap fails."""
-        is_empty = not any(profile.environment.is_deployed(profile.document) for profile in self._profiles)
+        is_empty = not any(profile.environment.is_deployed(profile.document) for profile in self.profiles)
         fails = self.unreviewed and (strict or is_empty)
         return max(exit_code_for(self.diagnostics), ExitCode.FINDINGS if fails else ExitCode.CLEAN)
 
@@ -195,7 +211,7 @@ class AccessReport:
     def reports(self) -> list[ProjectReport]:
         """The errors of each project, and then those in the annotations of its agents' servers."""
         reports = [project.report for project in self.projects]
-        if errors := list_claim_errors(self._profiles):
+        if errors := list_claim_errors(self.profiles):
             reports.append(ProjectReport(self.projects[0].view.top, errors))
         return reports
 
@@ -284,8 +300,12 @@ def _open(options: RunOptions, progress: Progress) -> list[Selection]:
 def _report_no_agents(options: RunOptions) -> Root:
     """Return the placeholder for a missing project. Its usual error suggests that one is required."""
     (root,) = open_roots(options)
-    message = f"`{options.path}` has no kagent agents and is not in a project"
-    return replace(root, diagnostics=(replace(root.diagnostics[0], message=message),))
+    error = replace(
+        root.diagnostics[0],
+        message=f"`{options.path}` has no kagent agents and is not in a project",
+        hint="if they are deployed from elsewhere, use `--cluster`; otherwise run `kagent-render init`",
+    )
+    return replace(root, diagnostics=(error,))
 
 
 def _compile(root: Root, options: RunOptions, progress: Progress) -> Preparation:
@@ -316,35 +336,20 @@ def _unknown_agent_error(name: str, known: Collection[Owner]) -> RenderError:
     return RenderError(f"no agent is named `{printable(name)}`", hint)
 
 
-def _describe_settings(project: Selection) -> Iterator[tuple[Owner, dict[str, Any]]]:
-    """Yield the settings of each selected agent. They are incomplete if it does not compile."""
-    preparation = project.preparation
-    documents = {
-        (found.ref.kind, found.ref.namespace, found.ref.name): found for found in preparation.documents
-    }
-    for outcome in preparation.outcomes:
-        pair = outcome.pair
-        if pair not in project.agents:
-            continue
-        if isinstance(outcome, V0Agent):
-            details = describe_v0_agent(outcome) if outcome.members[0].document else {}
-            labels = _read_labels(outcome.document)
-        else:
-            compiled = outcome.compiled or outcome.attempted
-            details = describe_pair(compiled) if compiled else {}
-            name = (pair.namespace, pair.template)
-            labels = _read_labels(documents.get(("Agent", *name)) or documents.get(("AgentTemplate", *name)))
-        summary = {"kind": "Agent", "name": pair.template, "harness": pair.harness, "labels": labels}
-        yield pair, {**summary, "valid": outcome.compiled is not None, **details}
-    for platform in preparation.platform_agents.outcomes:
-        ref = platform.ref
-        if ref in project.agents:
-            details = describe_platform_agent(platform.compiled) if platform.compiled else {}
-            labels = _read_labels(documents.get(("PlatformAgent", ref.namespace, ref.name)))
-            summary = {"kind": "PlatformAgent", "name": ref.name, "labels": labels}
-            yield ref, {**summary, "valid": platform.compiled is not None, **details}
-
-
-def _read_labels(document: Document | None) -> dict[str, str]:
-    labels = as_mapping(get_field(document and document.value, "metadata", "labels"))
-    return {name: str(value) for name, value in labels.items()}
+def _describe_settings(outcome: PairOutcome | V0Agent | AgentOutcome) -> dict[str, Any]:
+    """Return an agent's settings. They are incomplete if it does not compile."""
+    if isinstance(outcome, AgentOutcome):
+        details = describe_platform_agent(outcome.compiled) if outcome.compiled else {}
+        return {
+            "kind": "PlatformAgent",
+            "name": outcome.ref.name,
+            "valid": outcome.compiled is not None,
+            **details,
+        }
+    if isinstance(outcome, V0Agent):
+        details = describe_v0_agent(outcome) if outcome.members[0].document else {}
+    else:
+        compiled = outcome.compiled or outcome.attempted
+        details = describe_pair(compiled) if compiled else {}
+    summary = {"kind": "Agent", "name": outcome.pair.template, "harness": outcome.pair.harness}
+    return {**summary, "valid": outcome.compiled is not None, **details}

@@ -29,7 +29,8 @@ _LOGIN_FIELD: Final = re.compile(
 
 
 _PRODUCT: Final = re.compile(
-    r"agentgateway|kgateway|envoy|istio|traefik|nginx|haproxy|cilium|kong|tailscale|\balb\b"
+    r"agentgateway|kgateway|envoy|istio|traefik|nginx|haproxy|cilium|kong|tailscale|\b(?:alb|gce)\b"
+    r"|cloudflare|ngrok|contour|apisix|application-gateway"
 )
 
 
@@ -74,12 +75,9 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
         if policies and {"false", "none"}.isdisjoint(read_mesh_switches(hop).values()):
             found += _read_istio_checks(policies, request.host, is_edge=is_edge)
         for policy in policies:
-            # In Envoy Gateway, a route's policy replaces that of its Gateway.
-            is_replaced = policy.ref.kind == "SecurityPolicy" and any(
-                other.ref.kind == policy.ref.kind and not get_field(other.value, "spec", "mergeType")
-                for other in nearer
-            )
-            if not is_replaced:
+            if not any(_replaces(other, policy) for other in nearer) and not _misses_plain_http(
+                policy, hop, request
+            ):
                 found += ((check, policy) for check in _read_features(policy.value.get("spec")))
         nearer += policies
 
@@ -88,6 +86,23 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
         if holder not in environment.assumed or hops[0] in environment.assumed:
             checks.add(f"{check} ({holder.ref.kind} {holder.ref.name})")
     return tuple(sorted(checks))
+
+
+def _replaces(nearer: Document, policy: Document) -> bool:
+    """Return whether a route's policy replaces its Gateway's, as in Envoy Gateway, or turns a feature off."""
+    spec = as_mapping(nearer.value.get("spec"))
+    is_whole = policy.ref.kind == "SecurityPolicy" and not spec.get("mergeType")
+    return nearer.ref.kind == policy.ref.kind and (
+        is_whole or any("disable" in as_mapping(feature) for feature in spec.values())
+    )
+
+
+def _misses_plain_http(policy: Document, gateway: Document, request: Request) -> bool:
+    """Return whether a policy asks for client certificates, but a request can use a listener without TLS."""
+    return bool(get_field(policy.value, "spec", "tls")) and any(
+        get_field(listener, "protocol") == "HTTP" and request.listener in ("", get_field(listener, "name"))
+        for listener in get_list(gateway.value, "spec", "listeners")
+    )
 
 
 def _may_read(route: Document, setting: str) -> bool:
@@ -175,7 +190,13 @@ def _read_own_checks(hop: Document) -> Iterator[str]:
 def _read_features(spec: object) -> Iterator[str]:
     for key, value in as_mapping(spec).items():
         options = as_mapping(value)
-        is_optional = options.get("optional") or options.get("mode") in ("Optional", "Permissive")
+        is_optional = options.get("optional") or options.get("mode") in (
+            "Optional",
+            "Permissive",
+            "VerifyIfGiven",
+            "Request",
+            "RequireAny",
+        )
         if not options or is_optional or "disable" in options:
             continue
         if key in ("traffic", "frontend", "backend", "mcp", "tls"):

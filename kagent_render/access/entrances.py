@@ -35,6 +35,7 @@ from kagent_render.sources.links.routes import (
     pod_template,
 )
 
+NO_DEPLOYER: Final = " (no deployer found)"
 _RESTRICTION_NAME: Final = re.compile(
     r"(?i)(?<!o)auth|oidc|jwt|whitelist|(?<!cors-)allow|deny|source-?range|cidr|middleware|plugins"
     r"|snippet|internal|scheme|github.(org|team|user)|gatewayClass"
@@ -174,6 +175,10 @@ class Entrance(NamedTuple):
     restrictions: frozenset[Restriction]
     steps: tuple[Step, ...]
     guards: tuple[str, ...] = ()
+
+    def is_deployed(self, environment: Environment) -> bool:
+        """Return whether both ends have a deployer. The route to a bot is no way in without that bot."""
+        return all(environment.is_deployed(step.document) for step in (self.steps[0], self.steps[-1]))
 
 
 def list_bots(environment: Environment, namespace: str, name: str) -> Iterator[Entrance]:

@@ -53,6 +53,7 @@ class Tool:
         member: The path of the sub-agent that has it. Empty for the agent itself.
         origin: Where the manifests give it to that agent.
         is_bypass: Whether only a shell or another agent can call it, by going around the agent's tool list.
+        is_missing: Whether it stands for an object that was not found.
     """
 
     name: str
@@ -62,6 +63,7 @@ class Tool:
     needs_approval: bool = False
     server: Server | None = None
     is_bypass: bool = False
+    is_missing: bool = False
 
 
 class ToolPower(NamedTuple):
@@ -226,10 +228,10 @@ class Profile:
             found += (tool for effect, _, _ in effects if effect and effect.reaches == target)
         return min(found, key=lambda tool: (tool.needs_approval, tool.is_bypass), default=None)
 
-    def add_unknown(self, member: str, reason: Step, *identity: str) -> None:
+    def add_unknown(self, member: str, reason: Step, *identity: str, is_missing: bool = False) -> None:
         """Record a part of the agent whose effect cannot be established."""
         power = Power(Ability.UNKNOWN, extent=named_extent(freeze(identity)))
-        self.tools.append(Tool("", member, reason, [power]))
+        self.tools.append(Tool("", member, reason, [power], is_missing=is_missing))
 
 
 class Profiler:
@@ -402,7 +404,12 @@ class Profiler:
         if "byo" in variants:
             images = [get_field(harness.value, "spec", "workload", "image") for harness in harnesses]
             image = image_repository(str(next(filter(None, images), f"Harness {profile.harness}")))
-            profile.add_unknown("", origin._replace(text=f"the program in {image} is unknown"), image)
+            profile.add_unknown(
+                "",
+                origin._replace(text=f"the program in {image} is unknown"),
+                image,
+                is_missing=not harnesses,
+            )
             profile.runs_any_code = True
         # Outside kagent 1.0, its ADK runtime adds a shell only for skills. `disableBash` covers no other.
         has_adk_shell = bool(profile.skills) if runtime else self.installation.has_shell
@@ -420,7 +427,7 @@ class Profiler:
                 found = self._find(referrer, "AgentTemplate", profile.namespace, name)
                 if self._is_missing(referrer, found):
                     reason = Step(f"AgentTemplate {name} was not found", referrer, at)
-                    profile.add_unknown(member, reason, "AgentTemplate", name)
+                    profile.add_unknown(member, reason, "AgentTemplate", name, is_missing=True)
                 elif member:
                     profile.sub_agents.append(named_extent(freeze(["AgentTemplate", name])))
                 templates.extend((new, ("spec",), member) for new in found if new not in profile.documents)
@@ -465,7 +472,7 @@ class Profiler:
             policies = self._find(agent, kind, namespace, name)
             if self._is_missing(agent, policies):
                 reason = Step(f"{kind} {name} was not found", agent, ("spec", "egressPolicyRefs"))
-                profile.add_unknown("", reason, kind, name)
+                profile.add_unknown("", reason, kind, name, is_missing=True)
             for policy in policies:
                 profile.documents[policy] = namespace
                 for index, destination in enumerate(get_list(policy.value, "spec", "destinations")):
@@ -502,7 +509,12 @@ class Profiler:
                 if is_cycle or self._is_missing(written, found):
                     problem = "is part of a cycle" if is_cycle else "was not found"
                     profile.add_unknown(
-                        child, step._replace(text=f"{kind} {name} {problem}"), home, name, problem
+                        child,
+                        step._replace(text=f"{kind} {name} {problem}"),
+                        home,
+                        name,
+                        problem,
+                        is_missing=not is_cycle,
                     )
                 if found:
                     profile.sub_agents.append(named_extent(freeze([home, name, "was not found"])))

@@ -34,6 +34,10 @@ _PHRASES: Final = {
 _ORDER: Final = {ability: index for index, ability in enumerate(Ability)}
 _READS: Final = ("get", "list", "watch")
 _MAX_NAMES: Final = 4
+_UNKNOWN_ADVICE: Final = {
+    True: "To classify what is missing, deploy it from Git, or use `--cluster`:",
+    False: "No annotation can classify these. Review them by hand, and limit their accounts and Secrets:",
+}
 _BASES: Final = ("direct", "indirect", "assumed")
 _TOOL_VERBS: Final = (
     "exec execute run shell bash command delete remove destroy drop kill uninstall merge",
@@ -224,11 +228,10 @@ def describe_abilities(profile: Profile, *, has_paths: bool) -> list[dict[str, A
     for ways in group_by_ability(profile.list_tool_powers()):
         entry = summarize_ability(ways)
         if has_paths:
-            paths = group_by_path(ways)
             entry |= {
                 "delegated": any(_is_delegated(found, profile) for found in ways if found.tool.member),
                 "summary": format_ability(ways),
-                "via": list(map(format_path, paths)),
+                "via": list(map(format_path, group_by_path(ways))),
             }
         abilities.append(entry)
     return abilities
@@ -287,7 +290,7 @@ def describe_installation(
                 "service": f"{namespace}/{name}".lstrip("/"),
                 "way": entrance.way,
                 "guards": list(entrance.guards),
-                "deployed": environment.is_deployed(entrance.steps[0].document),
+                "deployed": entrance.is_deployed(environment),
                 "via": list(map(str, entrance.steps)),
             }
             entrances[repr(entry)] = entry
@@ -306,18 +309,26 @@ def list_claim_errors(profiles: Iterable[Profile]) -> list[Diagnostic]:
     return list(deduplicate([error for error in errors if error]))
 
 
-def format_claim_templates(profiles: Iterable[Profile]) -> Iterator[str]:
-    """Yield the lines of an annotation to fill in, for each server with unknown tools. They are untrusted."""
+def explain_unknown(profiles: Iterable[Profile]) -> Iterator[str]:
+    """Yield what to do about each unknown ability: mostly an annotation to fill in. It is untrusted."""
     entries: dict[str, dict[str, set[Ability]]] = {}
+    others: dict[bool, dict[str, None]] = {}
     for profile in profiles:
         for tool, power in profile.list_tool_powers():
-            server = tool.server
-            if power.ability is Ability.UNKNOWN and server and not server.is_cataloged(tool.name):
+            if power.ability is not Ability.UNKNOWN or not power.is_shown:
+                continue
+            # Only a role can make the effect of a tool unknown if the catalog describes it.
+            if (server := tool.server) and not power.bound:
                 holder = server.claims.step.document or server.origin.document
-                if server.claims.find(tool.name) is None:
-                    missing = f"the server {server.namespace}/{server.name}, after you add it to Git"
-                    place = str(step_at(holder, "metadata")) if holder else missing
-                    entries.setdefault(place, dict(server.claims.by_name))[tool.name] = {Ability.UNKNOWN}
+                missing = f"the server {server.namespace}/{server.name}, after you deploy it from Git"
+                place = str(step_at(holder, "metadata")) if holder else missing
+                entries.setdefault(place, dict(server.claims.by_name)).setdefault(
+                    tool.name, {Ability.UNKNOWN}
+                )
+            else:
+                others.setdefault(tool.is_missing, {})[str((tool.origin, *power.via)[-1].text)] = None
+    for is_missing, causes in others.items():
+        yield from ("", _UNKNOWN_ADVICE[is_missing], *(f"  {cause}" for cause in causes))
     for place, tools in entries.items():
         yield from ("", f"To classify its tools, annotate {place}:", f"  {ANNOTATION}: |")
         yield "    # [] or any of: read-secrets, change-cluster, run-code, send-data, write"

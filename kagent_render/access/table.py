@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from kagent_render.access.checks import format_checks
+from kagent_render.access.entrances import NO_DEPLOYER
 from kagent_render.access.report import format_names
 from kagent_render.common.diagnostics.markdown import code_span
 from kagent_render.common.diagnostics.text import Style, printable
@@ -16,6 +17,7 @@ from kagent_render.manifests.toolpins import Ability
 
 _Json = dict[str, Any]
 
+CONFIG_HEADING: Final = "To follow these hints, make this the repository's top kagent-render.yaml:"
 _MAX_SCOPE_LENGTH: Final = 10
 _MIN_NAME_WIDTH: Final = 16
 _MAX_ROWS: Final = 10
@@ -27,7 +29,7 @@ _LEGEND: Final = {
     "+": "+: indirect",
     "~": "~: assumed",
     "": "write: changes by other tools",
-    "?": "?: not ruled out; `show AGENT` says how to classify its tools",
+    "?": "?: not ruled out; `show AGENT` says what to classify or review",
     "*": "*: the worst of its environments",
 }
 _LOGINS: Final = {
@@ -55,13 +57,9 @@ code { font-size: 13px; overflow-wrap: anywhere; unicode-bidi: isolate }
 
 
 def _format_cell(agent: _Json, ability: Ability) -> str:
-    entries, has_unknown = [], False
-    for entry in agent["abilities"]:
-        has_unknown |= entry["ability"] == Ability.UNKNOWN
-        if entry["ability"] == ability:
-            entries.append(entry)
+    entries = [entry for entry in agent["abilities"] if entry["ability"] == ability]
     if not entries:
-        return "?" if has_unknown else _NONE
+        return "?" if any(entry["ability"] == Ability.UNKNOWN for entry in agent["abilities"]) else _NONE
     entries = [entry for entry in entries if not entry["approval"]] or entries
     # A weaker basis is added only if it reaches further, as in `shop +all`.
     parts, covered = list[str](), set[str]()
@@ -135,34 +133,35 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
     logins: dict[str, list[str]] = {}
     entrances: dict[tuple[bool, bool, str], list[str]] = {}
     ignored: dict[str, list[str]] = {}
-    shells = []
+    shells, deployed = [], {entry["environment"] for entry in installations if entry["deployed"]}
     for installation in installations:
         shells += installation["shells"]
         for entry in installation["ignoredValues"]:
             ignored.setdefault(entry["path"], []).append(entry["value"])
-        logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
+        if installation["deployed"]:
+            logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
         for entrance in installation["entrances"]:
             text = f"{entrance['way']} → {entrance['service']}: {format_checks(entrance['guards'])}"
             key = not entrance["deployed"], bool(entrance["guards"]), text
             entrances.setdefault(key, []).append(installation["environment"])
 
     def locate(text: str, names: list[str]) -> str:
-        return text if len(names) >= len(installations) else f"{text} in {format_names(names)}"
+        return text if deployed.issubset(names) else f"{text} in {format_names(names)}"
 
     login = [locate(_LOGINS.get(mode, mode), names) for mode, names in sorted(logins.items())]
     shell = f"in {plural(len({shell['agent'] for shell in shells}), 'agent')}" if shells else "none built in"
     if any(shell["harness"] for shell in shells):
         shell += "; a kagent 1.0 shell bypasses tool lists and approvals"
     ways = [
-        locate(way + " (no deployer found)" * lacks_deployer, list(dict.fromkeys(names)))
-        for (lacks_deployer, _, way), names in sorted(entrances.items())
+        locate(way + NO_DEPLOYER * lacks_deployer, list(dict.fromkeys(names)))
+        for (lacks_deployer, is_guarded, way), names in sorted(entrances.items())
+        if not (lacks_deployer and (False, is_guarded, way) in entrances)  # It is a spare copy.
     ]
     rows = {"Login": login, "Shell": [shell], "Entrances": ways or ["none found"]}
     for path, values in ignored.items():
-        text = (
+        rows.setdefault("Ignored", []).append(
             f"kagent's chart ignores {format_names(values)} ({path}); see `helm show values` for its switches"
         )
-        rows.setdefault("Ignored", []).append(text)
     return rows
 
 
@@ -205,12 +204,14 @@ def format_markdown(report: _Json, picture: str) -> Iterator[str]:
         yield f"| {code_span(name)}{' **⚠**' if _can_leak_secrets(agent) else ''} | {' | '.join(quoted)} |"
     yield from ("", _format_legend(rows).replace("  ", "; "), "")
     for label, values in summarize_installations(report["installations"]).items():
-        yield f"- {label}: {', '.join(map(code_span, values))}"
+        yield from [f"- {label}: {', '.join(map(code_span, values))}"] if values else ()
     if others:
         yield f"- No deployer found: {', '.join(dict.fromkeys(code_span(agent['id']) for agent in others))}"
     for entry in report["unreviewed"]:
         yield f"- **Not read:** {code_span(entry['path'])}: {code_span(entry['reason'])}"
         yield f"  - {code_span(entry['remedy'])}"
+    if config := report["proposedConfig"]:
+        yield from ("", CONFIG_HEADING, "", textwrap.indent(config, "    "))
     yield from ("", picture)
     for agent, (name, *_) in zip(agents, rows, strict=True):
         yield from ("", f"### {code_span(name)}", "") if agent["abilities"] else ()

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import shutil
 import sys
-import textwrap
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
@@ -15,6 +13,7 @@ import click
 from kagent_render.cli.options import CliOptions, charts_option, offline_option, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document
+from kagent_render.cli.selection import format_rows, wrap
 from kagent_render.common.console import Command, ExitCode, path_option, use_color
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
@@ -111,11 +110,11 @@ def command(
         lines += (f"Edited {printable(os.path.relpath(edit.path))}" for edit in edits)
         lines += ["Run `kagent-render render` to update the locks."] if base.has_projects else []
     elif fixes and not names:
-        lines += _wrap("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
+        lines += wrap("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
     else:
-        lines += _wrap("Nothing was written." if edits or skipped else _NO_FIX)
+        lines += wrap("Nothing was written." if edits or skipped else _NO_FIX)
         if not (edits or agents) and not all(is_selected(found, ()) for _, found in list_agents(base.access)):
-            lines += _wrap(f"Some agents were skipped: {NAME_THE_AGENT}.")
+            lines += wrap(f"Some agents were skipped: {NAME_THE_AGENT}.")
     patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
     if options.format == "json":
         entries = [{key: getattr(fix, key) for key in _JSON_KEYS} for fix in fixes]
@@ -129,13 +128,18 @@ def command(
 
 def _report_gaps(base: Version) -> Iterator[Diagnostic]:
     for gap in base.view.relevant_gaps:
-        hint = f"{gap.remedy}. By hand: {READ_ONLY_HINT}" if gap.listing else gap.remedy
-        message, position = (
-            f"cannot fix what was not read: {gap.message}",
-            SourcePosition(gap.path, gap.line, 1),
+        hint = (
+            f"{gap.remedy}; `kagent-render show` prints the lines. By hand: {READ_ONLY_HINT}"
+            if gap.listing
+            else gap.remedy
         )
         yield Diagnostic(
-            Reason.FIX_REFUSED, message, severity=Severity.WARNING, hint=hint, source=position, sensitive=True
+            Reason.FIX_REFUSED,
+            f"cannot fix what was not read: {gap.message}",
+            severity=Severity.WARNING,
+            hint=hint,
+            source=SourcePosition(gap.path, gap.line, 1),
+            sensitive=True,
         )
 
 
@@ -173,17 +177,7 @@ def _format_fix(fix: Fix, style: Style, verbose: bool) -> Iterator[str]:
     rows["Prune"] = [
         f"{binding} keeps its access until you or your deployer delete it" for binding in fix.prune
     ]
-    title = _wrap(f"{fix.name}: {RECIPES[fix.name].summary}")
+    title = wrap(f"{fix.name}: {RECIPES[fix.name].summary}")
     yield "\n".join(title).replace(fix.name, style.bold(fix.name), 1)
-    for label, texts in (rows | {"Note": fix.notes}).items():
-        heading = label
-        for text in texts:
-            for line in _wrap(printable(text), _TEXT_COLUMN):
-                yield f"  {style.dim(heading.ljust(_TEXT_COLUMN - 2))}{line}"
-                heading = ""
+    yield from format_rows([*rows.items(), ("Note", fix.notes)], "  ", _TEXT_COLUMN, style.dim)
     yield ""
-
-
-def _wrap(text: str, indent: int = 0) -> list[str]:
-    width = max(shutil.get_terminal_size((110, 0)).columns - indent, 20)
-    return textwrap.wrap(text, width, break_on_hyphens=False, break_long_words=False)

@@ -70,13 +70,13 @@ def command(path: Path, target: str | None, namespace: str | None) -> None:
     elif (
         (path / ".git").exists()
         and not target
-        and (config := open_view(CliOptions(path, offline=True), no_progress).propose_chart_config())
+        and (
+            config := open_view(CliOptions(path, offline=True), no_progress).propose_config(may_exclude=False)
+        )
     ):
         check_not_deployed(path, [CONFIG_FILE])
         write_file(path / CONFIG_FILE, config.encode(), project=path)
-        click.echo(
-            f"wrote {path / CONFIG_FILE}, which lists kagent's chart\nnext: kagent-render show", err=True
-        )
+        click.echo(f"wrote {path / CONFIG_FILE}, which lists a chart\nnext: kagent-render show", err=True)
     else:
         _create_example(path, target, namespace or "agent-team")
 

@@ -1,16 +1,17 @@
-"""Read the arguments and print the headings that `show` and `graph` share."""
+"""Read the arguments and format the text that `show`, `graph` and `harden` share."""
 
 from __future__ import annotations
 
 import shutil
 import sys
 import textwrap
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import click
 
 from kagent_render.access.report import format_names
+from kagent_render.access.table import CONFIG_HEADING
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
@@ -74,15 +75,30 @@ def print_gaps(access: AccessReport, options: CliOptions) -> None:
             by_cause.setdefault((f"{file['reason']} [{file['code']}]", file["remedy"]), []).append(
                 file["path"]
             )
-        width = max(shutil.get_terminal_size((200, 0)).columns, 40)
-        wrapper = textwrap.TextWrapper(width, "  ", "    ", break_long_words=False, break_on_hyphens=False)
         for (cause, remedy), paths in by_cause.items():
             names = ", ".join(paths) if options.verbose else format_names(paths)
-            click.echo(wrapper.fill(printable(f"{names}: {cause}")))
-            click.echo(wrapper.fill(printable(f"  hint: {remedy}")))
-        if config := access.projects[0].view.propose_chart_config():
-            click.echo("To read kagent's chart, put this in kagent-render.yaml at the top of the repository:")
-            click.echo(textwrap.indent(config, "  "))
+            click.echo("\n".join([*wrap(f"  {names}: {cause}"), *wrap(f"    hint: {remedy}")]))
+        if config := access.projects[0].view.propose_config():
+            click.echo(f"{CONFIG_HEADING}\n{textwrap.indent(config, '  ')}")
     elif not any(project.agents for project in access.projects):
         advice = " in the cluster" if options.reads_cluster else "; run `kagent-render check -v` for details"
         click.echo(f"no agents found{advice}", err=True)
+
+
+def wrap(text: str, margin: int = 0) -> list[str]:
+    """Escape a text and break it into lines that fit the terminal after a `margin`. They keep its indent."""
+    width = max(shutil.get_terminal_size((100, 0)).columns - margin, 30)
+    indent = " " * min(len(text) - len(text.lstrip()), width // 2)
+    return textwrap.wrap(
+        printable(text), width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    ) or [""]
+
+
+def format_rows(
+    rows: Iterable[tuple[str, Iterable[str]]], indent: str, column: int, highlight: Callable[[str], str]
+) -> Iterator[str]:
+    """Align the values after their labels, at a `column`. A row without values is omitted."""
+    for label, values in rows:
+        lines = (line for value in values for line in wrap(value.expandtabs(4), column))
+        for index, line in enumerate(lines):
+            yield f"{indent}{highlight(('' if index else label).ljust(column - len(indent)))}{line}".rstrip()

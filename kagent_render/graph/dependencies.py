@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kagent_render.access.checks import format_checks
-from kagent_render.access.entrances import list_bots, list_entrances
+from kagent_render.access.entrances import NO_DEPLOYER, list_bots, list_entrances
 from kagent_render.access.environments import Environment
 from kagent_render.access.powers import Account
 from kagent_render.access.profiles import ToolPower
@@ -243,10 +243,14 @@ class Tracer:
     ) -> None:
         """Add the ways from outside the cluster to some Services. Those without a guard give `risks`."""
         for namespace, name in services:
-            ways = *list_entrances(environment, namespace, name), *list_bots(environment, namespace, name)
-            for way, _, restrictions, steps, guards in ways:
+            for way_in in (
+                *list_entrances(environment, namespace, name),
+                *list_bots(environment, namespace, name),
+            ):
+                way, _, restrictions, steps, guards = way_in
                 entrance = user.add("Entrance", way, namespace, "entrance", environment.name)
-                entrance.details.append(f"to {name}, {format_checks(guards)}")
+                note = "" if way_in.is_deployed(environment) else NO_DEPLOYER
+                entrance.details.append(f"to {name}, {format_checks(guards)}{note}")
                 entrance.risks.update(() if guards else risks)
                 for step in (*steps, *sorted((found.step for found in restrictions), key=str)):
                     if step.document:

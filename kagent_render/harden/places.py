@@ -12,7 +12,7 @@ from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.harden.splice import APPEND
+from kagent_render.harden.splice import APPEND, nest
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.sources.builds.built import source_document
@@ -83,14 +83,8 @@ def edit_object(document: Document, source: Source, fields: Fields, anchor: Fiel
     for field, value in fields:
         operation = "replace" if isinstance(field[-1], int) else "add"
         operations.append({"op": operation, "path": _format_pointer(field), "value": value})
-    patch = {
-        "target": {"kind": document.ref.kind, "name": (written or document).ref.name},
-        "patch": format_document(operations),
-    }
     if written or not isinstance(source, HelmSource):
-        overlay = None
-        if isinstance(source, KustomizeSource) and source.checkout.exists(source.candidate.plan.path):
-            overlay = Edit(source.candidate.plan.path, 1, ("patches", APPEND), patch)
+        overlay = _patch_overlay(source, written or document, operations)
         yield from (edit_written(document, source, *field)._replace(in_overlay=overlay) for field in fields)
         return
     if deployer is None or deployer.ref.kind != "HelmRelease":
@@ -99,8 +93,21 @@ def edit_object(document: Document, source: Source, fields: Fields, anchor: Fiel
     # Patches share the last post-renderer, because each one is another run of kustomize.
     last = max(len(source.release.post_renderers) - 1, 0)
     yield edit_written(
-        deployer, source.parent, ("spec", "postRenderers", last, "kustomize", "patches", APPEND), patch
+        deployer,
+        source.parent,
+        ("spec", "postRenderers", last, "kustomize", "patches", APPEND),
+        _format_patch(document, operations),
     )
+
+
+def _patch_overlay(source: Source | None, document: Document, patch: object) -> Edit | None:
+    if isinstance(source, KustomizeSource) and source.checkout.exists(source.candidate.plan.path):
+        return Edit(source.candidate.plan.path, 1, ("patches", APPEND), _format_patch(document, patch))
+    return None
+
+
+def _format_patch(document: Document, patch: object) -> dict[str, object]:
+    return {"target": {"kind": document.ref.kind, "name": document.ref.name}, "patch": format_document(patch)}
 
 
 def _format_pointer(field: FieldPath) -> str:
@@ -132,10 +139,19 @@ class ChartValues(NamedTuple):
         files, deployer = [*self._list_defaults(), *source.release.values_files], source.definition
         files = [file for file in files if not is_encrypted(source.checkout.peek(file))]
         if deployer and (not files or find_written(deployer, source.parent)):
+            # Flux ignores an edit of a chart's files until the chart's version changes.
+            if deployer.ref.kind == "HelmRelease":
+                edit = edit_written(deployer, source.parent, ("spec", "values", *field), value)
+                patch = {
+                    "apiVersion": deployer.ref.api_version,
+                    "kind": "HelmRelease",
+                    "metadata": {"name": deployer.ref.name},
+                    "spec": {"values": nest(field, value)},
+                }
+                return edit._replace(in_overlay=_patch_overlay(source.parent, deployer, patch))
             places = self._list_inline_places(deployer)
             used = [place for place in places if get_field(deployer.value, *place)]
-            # Flux ignores an edit of a chart's files until the chart's version changes.
-            if used or (places and not files) or deployer.ref.kind == "HelmRelease":
+            if used or (places and not files):
                 return edit_written(deployer, source.parent, (*(used or places)[0], *field), value)
         if not files:
             raise FixError(f"{source.label} has no values file that is not encrypted")
@@ -149,10 +165,9 @@ class ChartValues(NamedTuple):
         for index in range(len(get_list(deployer.value, "helmCharts"))):
             if deployer.position(("helmCharts", index)) == position:
                 return [("helmCharts", index, "valuesInline")]
-        if not deployer.ref.kind:  # Not every version of `kagent install` accepts inline values.
-            inline = ("install", "kagent", "inlineValues")
-            return [inline] if get_field(deployer.value, *inline) else []
-        return [("spec", "values")]
+        # Not every version of `kagent install` accepts inline values.
+        inline = ("install", "kagent", "inlineValues")
+        return [inline] if get_field(deployer.value, *inline) else []
 
 
 def find_values(source: Source, chart: str) -> ChartValues | None:

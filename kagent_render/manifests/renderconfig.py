@@ -35,6 +35,7 @@ from kagent_render.manifests.config import (
     S3Config,
     SubstrateConfig,
 )
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.manifests.shape import apply_defaults
 from kagent_render.manifests.syntax import DNS_LABEL
 from kagent_render.manifests.validation import SPEC, FieldProblem, validate_spec
@@ -388,8 +389,13 @@ def _to_diagnostic(document: Document, problem: FieldProblem) -> Diagnostic:
         return document.diagnostic(
             Reason.CONFIG_INVALID, field[:-1], _REGISTRY.message, hint=_REGISTRY.hint, sensitive=True
         )
+    header = f"start the file with `apiVersion: {CONFIG_API_VERSION}` and `kind: {CONFIG_KIND}`"
     return document.diagnostic(
-        Reason.CONFIG_INVALID, field, problem.message, hint=problem.hint, sensitive=problem.sensitive
+        Reason.CONFIG_INVALID,
+        field,
+        problem.message,
+        hint=header if field in (("apiVersion",), ("kind",)) else problem.hint,
+        sensitive=problem.sensitive,
     )
 
 

@@ -5,7 +5,6 @@ Locks and `check` never use the inventory, so they do not depend on a download.
 
 from __future__ import annotations
 
-import json
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -16,12 +15,11 @@ from typing import Final, TypeVar
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.fs import MemoryFiles, Reader, SkipReason
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
-from kagent_render.manifests.objects import is_foreign_agent
-from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent
 from kagent_render.pipeline.cache import RenderCache, cache_key, open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
@@ -37,6 +35,7 @@ from kagent_render.sources.cluster import Cluster, ClusterSource
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.checkout import Checkout, is_within, parent_paths
 from kagent_render.sources.files.readers import WorkTree
+from kagent_render.sources.files.rewrite import format_document
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.inferred import CompiledObjects, InferredProject, infer_projects, list_used
 from kagent_render.sources.inventory import Inventory
@@ -44,6 +43,7 @@ from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap, HelmSource, Source
 from kagent_render.sources.links.graph import ObjectGraph
 from kagent_render.sources.links.references import is_agent, is_installation, list_references
 from kagent_render.sources.links.routes import pod_template
+from kagent_render.sources.unread import EXCLUDE_IT, KAGENT_CHART
 
 _Options = TypeVar("_Options", bound=RunOptions)
 
@@ -214,44 +214,67 @@ class RepositoryView:
         """The first gap of each file that may hide agents or abilities, and does not only mention kagent."""
         gaps: dict[str, Gap] = {}
         has_controller = any(map(pod_template, filter(is_installation, self.inventory.objects)))
+        # A listed chart that cannot be downloaded has a gap of its own. Listing it again would not help.
+        is_known = has_controller or any(
+            root.config and root.config.remote_charts for root in self._projects.values()
+        )
         # The failure of a whole build says more than one of its unread parts.
         for gap in sorted(self.gaps, key=lambda gap: gap.reason is Reason.BUILD_UNSUPPORTED):
-            if gap.grants and gap.listing and has_controller:
-                remedy = (
-                    f"if it installs the kagent that was read, add `!{gap.path}` to `spec.sources`"
-                    " in kagent-render.yaml; otherwise use `--cluster`"
-                )
-                gaps.setdefault(gap.path, replace(gap, remedy=remedy, listing=None))
+            if gap.grants and is_known and get_field(gap.listing, "chart") == KAGENT_CHART:
+                remedy = f"if its chart is already listed or read, {EXCLUDE_IT}; otherwise use `--cluster`"
+                # Without a source, `propose_config` offers to exclude it, even if it is an ApplicationSet.
+                gaps.setdefault(gap.path, replace(gap, remedy=remedy, listing=None, source=None))
             elif gap.grants and not gap.is_one_value:
                 gaps.setdefault(gap.path, gap)
         for path, entry in () if has_controller else self.inventory.unreadable.items():
-            if entry.reason is SkipReason.SUBMODULE and not self.is_excluded(path):
-                message, remedy = (
+            if entry.reason is SkipReason.SUBMODULE and path not in gaps:
+                gaps[path] = Gap(
+                    path,
+                    Reason.SOURCE_UNREADABLE,
                     "this submodule may install kagent",
-                    "run the command in its repository, or use `--cluster`",
+                    f"run the command in its repository, or use `--cluster`; if it does not, {EXCLUDE_IT}",
+                    frozenset(),
+                    None,
                 )
-                gaps.setdefault(path, Gap(path, Reason.SOURCE_UNREADABLE, message, remedy, frozenset(), None))
         for plugin in self.inventory.graph.find("AgentPlugin", None, "*"):
             if not self.inventory.graph.find("PlatformAgent", plugin.ref.namespace, "*"):
                 message = "this AgentPlugin extends a PlatformAgent that is not in the repository"
                 gaps[plugin.path] = Gap(
-                    plugin.path, Reason.SOURCE_SKIPPED, message, USE_THE_CLUSTER, frozenset(), None
+                    plugin.path,
+                    Reason.SOURCE_SKIPPED,
+                    message,
+                    USE_THE_CLUSTER,
+                    frozenset(),
+                    None,
+                    source=self.inventory.owners[plugin][0],
                 )
-        return list(gaps.values())
+        return [gap for gap in gaps.values() if not self.is_excluded(gap.path)]
 
-    def propose_chart_config(self) -> str:
-        """Return a `kagent-render.yaml` that builds kagent's chart, or "" unless only a gap installs it."""
-        listings = [gap.listing for gap in self.relevant_gaps if gap.listing]
-        if not listings:
-            return ""
-        listing = max(listings, key=len)
-        lines = [f"apiVersion: {CONFIG_API_VERSION}", f"kind: {CONFIG_KIND}", "spec:"]
-        lines += [
-            "  entrypoints:",
-            "  - helm:  # Match your installation. Put `--set` values in a values file.",
+    def propose_config(self, *, may_exclude: bool = True) -> str:
+        """Return the repository's `kagent-render.yaml` with what the remedies of its gaps add, or "".
+
+        Charts are listed first. Only a file that is still a gap after that is proposed for exclusion.
+        """
+        assert self.top.config is not None
+        config = self.top.config.document.value
+        spec, charts = dict(as_mapping(config.get("spec"))), {}
+        for gap in sorted(self.relevant_gaps, key=lambda gap: len(gap.listing or ())):
+            # A local chart among the entry points would change which agents a project renders.
+            if gap.listing and (gap.listing["chart"] == KAGENT_CHART or not self.top.config.target):
+                charts[gap.listing["chart"]] = {"helm": gap.listing}
+        # Exclusions apply only to files, and a cluster has none.
+        unread = [
+            f"!{gap.path}" for gap in self.relevant_gaps if not gap.source and self._options.stdin is None
         ]
-        lines += (f"      {key}: {json.dumps(value)}" for key, value in listing.items())
-        return "\n".join(lines) + "\n"
+        if charts:
+            note = "Match your installation. Put `--set` values in a values file."
+            spec["entrypoints"] = [*get_list(spec, "entrypoints"), *charts.values()]
+        elif may_exclude and unread:
+            note = "Excluded files are never reviewed. Exclude only what its hint allows."
+            spec["sources"] = [*get_list(spec, "sources"), *unread]
+        else:
+            return ""
+        return f"# {note}\n{format_document({**config, 'spec': spec})}"
 
     @cached_property
     def project_documents(self) -> list[Document]:

@@ -29,6 +29,7 @@ show:
         required: [environment, loginMode, shells, entrances]
         properties:
           environment: {type: string}
+          deployed: {type: boolean, description: "False if neither kagent nor a selected agent has a deployer here."}
           loginMode: {type: [string, "null"], description: "Such as `none` or `trusted-proxy`. Null if kagent's controller was not found."}
           shells:
             type: array
@@ -42,6 +43,7 @@ show:
             type: array
             description: The Helm values that look like switches for bundled agents, but that kagent's chart ignores.
             items: {type: object, required: [path, value]}
+    proposedConfig: {type: string, description: "A `kagent-render.yaml` that follows the remedies in `unreviewed`, or empty."}
     agents:
       type: array
       items:

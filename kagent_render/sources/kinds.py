@@ -116,7 +116,7 @@ class Gap:
         line: The line of `path` at which it starts.
         agent: `NAMESPACE/NAME`, if the gap is the stale or edited output of one agent.
         is_one_value: Whether only a credential or a harmless value is unknown, which hides no ability.
-        listing: If it installs kagent's chart, the entry of `spec.entrypoints` that builds that chart.
+        listing: If it installs a chart, the entry of `spec.entrypoints` that builds that chart.
     """
 
     path: str
@@ -1172,6 +1172,13 @@ class HelmSource(Source):
                 conditional,
                 self._read_code(filter(self._may_grant, conditional)),
             )
+            listing: dict[str, object] = {
+                "chart": self.release.chart or ".",
+                "release": "release",
+                "namespace": self.release.namespace,
+                "values": [],
+            }
+            self.gaps[-1] = replace(self.gaps[-1], listing=listing)
 
     def digest_secret(self, secret: Document) -> str:
         """See `Source`."""

@@ -102,11 +102,10 @@ _SETTINGS_PATH: Final = re.compile(r"/etc/kagent/?|.*/controller\.yaml")
 _LIST_THE_CHART: Final = (
     "list the chart and its values in `spec.entrypoints` of kagent-render.yaml, or use `--cluster`"
 )
-_USE_MANIFESTS: Final = (
-    f"{USE_THE_CLUSTER}; if it deploys no agent, add `!PATH` to `spec.sources` in kagent-render.yaml"
-)
-_KAGENT_CHART: Final = "oci://ghcr.io/kagent-dev/kagent/helm/kagent"
-_NAMES_CHART: Final = re.compile(r"""(?i)(chart\w*\W+|://\S*/|\skagent/)kagent(?![\w/.-])""")
+EXCLUDE_IT: Final = 'add `"!PATH"` to `spec.sources` in kagent-render.yaml'
+_USE_MANIFESTS: Final = f"{USE_THE_CLUSTER}; if it deploys no agent, {EXCLUDE_IT}"
+KAGENT_CHART: Final = "oci://ghcr.io/kagent-dev/kagent/helm/kagent"
+_NAMES_CHART: Final = re.compile(r"(?i)(chart\w*\W+|://\S*/|\skagent/)kagent(?![\w/.-])|\bkagent install\b")
 
 Definitions = dict[tuple[str, str], list[Unit]]
 """The statements that define a name, by their directory and that name."""
@@ -205,7 +204,7 @@ class UnreadFinder:
             gap = self._gap(
                 path,
                 "nothing in the repository builds this file",
-                _LIST_THE_CHART,
+                f"{_LIST_THE_CHART}; if nothing uses it, {EXCLUDE_IT}",
                 units=split_values(self._read_layers(path))
                 if is_values and not path.endswith(_NOT_VALUES)
                 else [],
@@ -217,7 +216,7 @@ class UnreadFinder:
                 )
             )
             listing = (
-                {"chart": _KAGENT_CHART, "namespace": "kagent", "values": [path]} if is_for_kagent else None
+                {"chart": KAGENT_CHART, "namespace": "kagent", "values": [path]} if is_for_kagent else None
             )
             return replace(gap, content=parse_values(data), restricts=True, listing=listing)
         # Flux and Argo CD accept some YAML that we reject, and a deploy script may fill in placeholders.
@@ -251,7 +250,11 @@ class UnreadFinder:
 
     def _check_syntax(self, path: str) -> Gap | None:
         if "/templates/" in f"/{path}" and _HELM_ACTION.search(self._read(path)):
-            return self._gap(path, "this is a Helm template, but no chart builds it", _LIST_THE_CHART)
+            return self._gap(
+                path,
+                "this is a Helm template, but no chart builds it",
+                f"commit its `{CHART_FILE}`, or {EXCLUDE_IT}",
+            )
         try:
             if path.endswith((".yaml", ".yml")):
                 read_yaml(self._read(path))
@@ -394,9 +397,8 @@ class UnreadFinder:
                 files |= used
         if not units:
             return None
-        gap = self._gap(
-            path, "this file installs kagent with a command that is not run", _LIST_THE_CHART, files, units
-        )
+        remedy = _LIST_THE_CHART if _propose_listing(units, ()) else _USE_MANIFESTS
+        gap = self._gap(path, "this file has a command for kagent that is not run", remedy, files, units)
         # A script does much else. Only these commands count, unless it also writes values or manifests.
         data = self._read(path)
         return gap if b"<<" in data or mentions_compiled_version(data) else replace(gap, content=gap.grants)
@@ -630,7 +632,7 @@ def _propose_listing(units: Iterable[object], files: Iterable[str]) -> dict[str,
         version = re.search(r"(?i)(?:version|revision|default)\W+v?(\d+\.\d+\.\d+[\w.-]*)", text)
         namespace = re.search(r"""(?i)(?:namespace| -n)['" =:-]+(?-i:([a-z][a-z0-9-]*+))(?![._])""", text)
         return {
-            "chart": _KAGENT_CHART,
+            "chart": KAGENT_CHART,
             **({"version": version[1]} if version else {}),
             "namespace": namespace[1] if namespace else "kagent",
             "values": [file for file in files if file.endswith(MANIFEST_SUFFIXES)],

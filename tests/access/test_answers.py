@@ -1,14 +1,32 @@
 """`show` reassures only with evidence, and says what to do when it has none."""
 
 import textwrap
+from itertools import takewhile
 
 import pytest
+import yaml
 
-from tests.access.objects import ADMIN, Json, agent, manifest, uses, workload
+from kagent_render.access.claims import ANNOTATION
+from tests.access.objects import (
+    ADMIN,
+    Json,
+    agent,
+    calls,
+    grant,
+    manifest,
+    remote,
+    rule,
+    to_yaml,
+    uses,
+    workload,
+)
 from tests.access.scenarios import (
     BASE,
     GATEWAY,
+    annotate,
     argo_application,
+    byo,
+    controller,
     custom,
     files,
     in_dev,
@@ -16,11 +34,13 @@ from tests.access.scenarios import (
     pod,
     route,
     tools,
+    ui_ingress,
+    unknown,
 )
 from tests.access.test_views import ingress as named_ingress
 from tests.access.test_views import output
 from tests.harden.charts import chart, flux
-from tests.inputs.repository import Repository
+from tests.inputs.repository import Repository, config
 from tests.running import run
 from tests.support import find_program
 
@@ -101,6 +121,25 @@ CHECKS = {
     "sign-in page alone": (ingress(auth_signin="https://sso.example"), ""),
     "addresses": (ingress(whitelist_source_range="10.0.0.0/8"), "an address list"),
     "all addresses": (ingress(whitelist_source_range="0.0.0.0/0"), ""),
+    "annotation of another controller": (
+        controller()
+        | ui_ingress({"nginx.ingress.kubernetes.io/auth-url": "https://a"}, ingressClassName="gce"),
+        "",
+    ),
+    "optional certificates": (
+        attached("ClientTrafficPolicy", {"tls": {"clientValidation": {"mode": "VerifyIfGiven"}}}),
+        "",
+    ),
+    "certificates for plain HTTP": (
+        attached("ClientTrafficPolicy", {"tls": {"clientValidation": {"a": 1}}})
+        | custom("Gateway", "ops/a", GATEWAY, listeners=[{"name": "https", "protocol": "HTTP"}]),
+        "",
+    ),
+    "login that the route turns off": (
+        attached("TrafficPolicy", {"extAuth": {"extensionRef": {"name": "sso"}}})
+        | attached("TrafficPolicy", {"extAuth": {"disable": {}}}, {"kind": "HTTPRoute", "name": "web"}),
+        "",
+    ),
 }
 
 
@@ -176,10 +215,96 @@ def test_install_script_gets_the_lines_that_list_its_chart(repo: Repository) -> 
     result = run("show", "--offline", cwd=repo.path)
     assert (result.status, repo.run("harden", "read-only").status, repo.run("graph").status) == (1, 1, 1)
     assert run("init", cwd=repo.path).status == 0
-    config = (repo.path / "kagent-render.yaml").read_text()
-    assert textwrap.indent(config, "  ") in result.out
-    assert all(text in config for text in ('"0.10.1"', '"ai"', '["prod.yaml"]'))
+    written = (repo.path / "kagent-render.yaml").read_text()
+    assert textwrap.indent(written, "  ") in result.out
+    (entry,) = yaml.safe_load(written)["spec"]["entrypoints"]
+    assert entry["helm"].items() >= {"version": "0.10.1", "namespace": "ai"}.items()
+    assert entry["helm"]["values"] == ["prod.yaml"]
     assert "ArtifactFetchFailed" in [gap["code"] for gap in repo.run("show").json["unreviewed"]]
+
+
+def follow_remedies(repo: Repository) -> list[str]:
+    """Copy the configuration that `show` prints until it prints none, and return the gaps that remain."""
+    for _ in range(3):
+        _, _, printed = output(repo, "show").partition("top kagent-render.yaml:\n")
+        if not printed:
+            return [gap["code"] for gap in repo.run("show").json["unreviewed"]]
+        lines = takewhile(lambda line: line.startswith("  "), printed.splitlines(keepends=True))
+        repo.write({"kagent-render.yaml": textwrap.dedent("".join(lines))})
+    raise AssertionError(printed)
+
+
+@pytest.mark.parametrize("existing", [{}, {"kagent-render.yaml": config(target="kagent/v0", sources=["!a"])}])
+@pytest.mark.parametrize(
+    ("contents", "remaining"),
+    [
+        ({"agent.yaml.j2": BASE["agent.yaml"]}, []),
+        ({"grant.sh": "kubectl create rolebinding a --clusterrole=edit --serviceaccount=ops:tools\n"}, []),
+        ({"install.sh": "kagent install --profile demo\n"}, ["ArtifactFetchFailed"]),
+    ],
+    ids=["template", "grant", "installer"],
+)
+def test_printed_configuration_works(
+    repo: Repository, existing: Json, contents: Json, remaining: list[str]
+) -> None:
+    repo.write(BASE | existing | contents)
+    assert follow_remedies(repo) == remaining
+    spec = yaml.safe_load((repo.path / "kagent-render.yaml").read_text())["spec"]
+    assert ("!a" in spec["sources"]) == bool(existing)
+    assert [found["id"] for found in repo.run("show").json["agents"]] == ["ops/medic"]
+
+
+@pytest.mark.oracle
+def test_printed_configuration_lists_a_local_chart(repo: Repository) -> None:
+    find_program("helm")
+    repo.write(chart() | FIXTURE | {"tests/model.yaml": BASE["model.yaml"]})
+    assert repo.run("show").json["unreviewed"]
+    assert follow_remedies(repo) == []
+    assert len(repo.run("show").json["agents"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("contents", "advice"),
+    [
+        (files(agent=agent(calls("absent"))), "use `--cluster`:\n  Agent absent was not found"),
+        (files(agent=byo()), "Secrets:\n  the program in example.com/porter is unknown"),
+        (
+            tools("k8s_apply_manifest") | files(roles=grant("ops/a", rule("create", "things", "a.example"))),
+            "Secrets:\n  the controller of a custom resource",
+        ),
+        (unknown(), '"k8s_get_resources": [unknown]'),
+        (files(server=annotate(remote(), {ANNOTATION: "'*': [unknown]"})), '"*": [unknown]'),
+    ],
+    ids=["missing", "program", "controller", "tool", "unfinished annotation"],
+)
+def test_every_unknown_has_advice(repo: Repository, contents: Json, advice: str) -> None:
+    repo.write(BASE | contents)
+    assert advice in output(repo, "show", "medic")
+
+
+def test_login_is_only_for_what_is_deployed(repo: Repository) -> None:
+    repo.write(files(apps__crds=manifest("ConfigMap", "ops/crds"), app=argo_application("apps", "apps")))
+    repo.write({f"apps/{name}": text for name, text in (BASE | controller()).items()})
+    repo.write({"apps/kustomization.yaml": {"resources": ["crds.yaml"]}})
+    text = output(repo, "show")
+    assert ("No deployer found" in text, "Login" in text) == (True, False)
+
+
+@pytest.mark.parametrize("directory", ["attic", "envs/dev/attic"])
+def test_bot_that_a_flux_instance_does_not_reach(repo: Repository, directory: str) -> None:
+    bot = workload("chat/relay", image="example.com/relay", args=["http://medic.ops:8080"])
+    live = BASE | route("chat/relay")
+    live |= custom(
+        "FluxInstance", "flux-system/flux", "fluxcd.controlplane.io/v1", sync={"path": "./envs/dev"}
+    )
+    repo.write({f"envs/dev/{name}": text for name, text in live.items()})
+    repo.write(
+        {"envs/dev/kustomization.yaml": {"resources": list(live)}, f"{directory}/bot.yaml": to_yaml(bot)}
+    )
+    report = repo.run("show").json
+    assert [found["deployed"] for found in report["agents"]] == [True]
+    assert [entrance["deployed"] for entrance in report["installations"][0]["entrances"]] == [False, False]
+    assert "no deployer found" in repo.run("graph").out
 
 
 def test_any_gap_fails_when_strict(repo: Repository) -> None:
@@ -211,11 +336,18 @@ def test_ignored_switches(repo: Repository) -> None:
         "k8s-agent.enabled": False,
         "k8sAgent": off,
         "ui": off,
+        "helm-agent": {"disabled": True},
+        "podLabels": {"agent": "true"},
     }
-    repo.write(chart() | flux(values=values) | {"kagent/values.yaml": {"k8s-agent": {"enabled": True}}})
+    repo.write(
+        chart()
+        | flux(values=values)
+        | {"kagent/values.yaml": {"k8s-agent": {"enabled": True}, "podLabels": {}}}
+    )
     ignored = repo.run("show").json["installations"][0]["ignoredValues"]
     assert {entry["value"] for entry in ignored} == {
         "agents.k8s-agent.enabled",
         '"k8s-agent.enabled"',
         "k8sAgent.enabled",
+        "helm-agent.disabled",
     }

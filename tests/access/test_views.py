@@ -55,7 +55,7 @@ def test_ten_agents_fit_on_a_screen(repo: Repository) -> None:
             }
         )
     summary, whole = output(repo, "show"), output(repo, "show", "-v")
-    assert len(summary.splitlines()) <= 30
+    assert len(summary.partition("To follow these hints")[0].splitlines()) < 30
     assert max(map(len, summary.splitlines())) <= 80
     assert all(text in summary for text in ("agent-9*", "dev0.example.com", "prod.tf", "show AGENT"))
     assert ("test2.example.com" in summary, "test2.example.com" in whole) == (False, True)

@@ -376,3 +376,15 @@ def test_fix_can_start_in_one_overlay(repo: Repository) -> None:
     assert {found["environment"] for found in repo.run("show").json["agents"] if found["abilities"]} == {
         "prod"
     }
+
+
+@pytest.mark.process
+def test_release_of_a_base_is_patched_in_one_overlay(repo: Repository) -> None:
+    find_program("kustomize")
+    find_program("helm")
+    repo.write(chart() | {"base/release.yaml": flux()["release.yaml"]})
+    repo.write({"base/kustomization.yaml": {"resources": ["release.yaml"]}})
+    repo.write({"dev/kustomization.yaml": overlay(), "prod/kustomization.yaml": overlay()})
+    assert repo.run("harden", "read-only", "--path=dev").status == 0
+    agents = repo.run("show").json["agents"]
+    assert [found["environment"] for found in agents if found["abilities"]] == ["prod"]

@@ -17,7 +17,7 @@ from kagent_render.sources.files.checkout import CHART_FILE
 from kagent_render.sources.files.parsing import parse_values
 
 _MAX_ARCHIVE_BYTES: Final = 32 * 1024**2
-_SWITCH: Final = re.compile(r"(?i)(.*\.)?(agents\.[\w-]+|[\w-]*(?<!k)agents?)(\.enabled?)?")
+_SWITCH: Final = re.compile(r"(?i)(.*\.)?(agents\.[\w-]+|[\w-]*(?<!k)agents?)(\.(en|dis)abled?)?")
 
 _Path = tuple[str, ...]
 
@@ -55,7 +55,7 @@ def list_ignored_switches(files: Mapping[str, bytes], layers: Sequence[object]) 
             else:
                 # A default of `{}` takes any keys, and Helm skips a condition that is not a boolean.
                 is_known = any(own[: length + 1] in known for length in range(len(own)))
-                is_ignored = not is_known or isinstance(value, str)
+                is_ignored = not is_known or (own in known and isinstance(value, str))
             is_switch = _SWITCH.fullmatch(".".join(path)) or (own and (f"{own[0]}-agent", *own[1:]) in known)
             if is_ignored and is_switch and str(value).lower() in ("true", "false"):
                 ignored[".".join(f'"{key}"' if "." in key else key for key in path)] = value is True
