@@ -94,7 +94,7 @@ def hide_values(value: Any, path: Sequence[str]) -> Any:
     elif _SECRET_REFERENCE.fullmatch(name) and (
         name.lower() not in ("key", "secretkey")
         or not is_free_form
-        or re.search(r"(Ref|From|spec/data(/\d+)?)$", "/".join(path[:-1]))
+        or re.search(r"(Ref|From|existingSecret|spec/data(/\d+)?)$", "/".join(path[:-1]))
     ):
         name = "secretName"  # It only says which Secret, or which of its keys.
     text = _hide_text(name, str(value), is_free_form=is_free_form)

@@ -206,7 +206,7 @@ class ObjectComparer:
 
     def _describe_added(self, copy: Copy) -> Iterator[Change]:
         content, twin = _read_content(copy, {}), self._find_twin(self._base, copy)
-        is_known = twin and (twin.value == copy.document.value or not copy.source)
+        is_known = twin and (not copy.source or _read_content(copy._replace(document=twin), {}) == content)
         # The tools and the prompt of an agent are worth a line each.
         parts: dict[str, Any] = {
             key: content.pop(key) for key in ("tools", "subAgents", "prompt", "prompts") if key in content
@@ -362,14 +362,14 @@ def _read_content(copy: Copy, renames: Mapping[str, str]) -> dict[str, Any]:
 
 def _read_bindings(entries: Iterable[Any], renames: Mapping[str, str]) -> dict[str, Any]:
     """Key an agent's `tools` by their servers and sub-agents, so that order and grouping do not count."""
-    result: dict[str, Any] = {"tools": {}, "subAgents": {}, "otherTools": []}
+    result: dict[str, Any] = {"tools": {}, "subAgents": {}, "unknown tools": []}
     for entry in entries:
         key = next(
             (key for key in ("mcpServer", "mcp", "agent", "subAgent") if as_mapping(get_field(entry, key))),
             None,
         )
         if key is None:
-            result["otherTools"].append(entry)
+            result["unknown tools"].append(entry)
             continue
         binding, is_server = entry[key], key.startswith("mcp")
         reference = binding["server"] if key == "mcp" and as_mapping(binding.get("server")) else binding

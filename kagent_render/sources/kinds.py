@@ -380,13 +380,9 @@ class Source:
         if self.definition is None or not self.definition.ref.name:
             return []
         metadata = {"name": self.definition.ref.name, "namespace": self.definition.ref.namespace}
-        spec = {name: get_field(self.definition.value, "spec", name) for name in _ORIGIN_FIELDS}
-        return [
-            replace(
-                self.definition,
-                value={**self.definition.value, "metadata": metadata, "spec": {**spec, **fields}},
-            )
-        ]
+        spec = {name: get_field(self.definition.value, "spec", name) for name in _ORIGIN_FIELDS} | fields
+        spec = {name: value for name, value in spec.items() if value is not None}
+        return [replace(self.definition, value={**self.definition.value, "metadata": metadata, "spec": spec})]
 
 
 def _list_secret_names(text: str) -> list[str]:
