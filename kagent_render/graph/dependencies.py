@@ -5,7 +5,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -16,20 +16,16 @@ from kagent_render.access.powers import Account
 from kagent_render.access.profiles import ToolPower
 from kagent_render.access.report import format_scope, list_services
 from kagent_render.access.servers import Server
-from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.credentials import redact_credentials
+from kagent_render.manifests.display import format_address, format_sentence, hide_values
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields
 from kagent_render.manifests.v0 import format_pattern
 from kagent_render.sources.links.graph import ObjectGraph
-from kagent_render.sources.links.references import locate_references
+from kagent_render.sources.links.references import Reference, list_references
 from kagent_render.sources.links.routes import NamespacedName, pod_template
 
-_LISTED_ELSEWHERE: Final = re.compile(r".*Agent.*|Harness|ServiceAccount|.* label|\*")
-"""The kinds of reference that the compiler's tree of sub-agents, or a profile, resolves more exactly."""
-_MAX_DEPTH: Final = 5
-"""Enough for the login of the store of a model's Secret. Longer chains could multiply without bound."""
 _NAME_FIELD: Final = re.compile(r"(?i)((?<!headersFrom\.)name|ref|apiKeySecret|modelConfig|toolServer)$|^$")
 """The fields that surely hold a name. Another, such as `clientSecret`, may hold a credential instead."""
 
@@ -69,13 +65,13 @@ class Dependency:
         self, kind: str, name: str, namespace: str = "", shape: str = "", environment: str = ""
     ) -> Dependency:
         """Return a child, which is created on first use."""
-        child = Dependency(kind, redact_credentials(name, "(not shown)"), namespace, shape, environment)
+        child = Dependency(kind, format_sentence(name), namespace, shape, environment)
         return self.children.setdefault((kind, name, namespace, environment), child)
 
     def add_image(self, reference: str, digest: str = "") -> None:
         """Add an image, unless the reference is empty. `digest` is what its tag was resolved to."""
         if reference:
-            image = self.add("Image", reference, shape="object")
+            image = self.add("Image", hide_values(reference, ("image",)), shape="object")
             image.aliases = [*_list_image_aliases(reference), digest]
             image.details = [] if reference.endswith(digest) else [digest]
 
@@ -85,13 +81,15 @@ class Dependency:
         if isinstance(origin, OciSource):
             names = _list_image_aliases(origin.reference.rpartition("://")[2])
         elif isinstance(origin, GitSource):
-            url = redact_url(origin.url)
-            names = [f"{url}@{origin.commit}", url, url.removesuffix(".git"), origin.commit]
+            url = format_address(origin.url)
+            names = [f"{url}@{origin.commit}", url, url.removesuffix(".git"), origin.url, origin.commit]
         else:
             location = f"s3://{origin.bucket}/{origin.key}"
             names = [f"{location}?versionId={origin.version_id}", location, f"s3://{origin.bucket}"]
-        artifact = self.add("Artifact", f"{names[0]}//{source.path}".removesuffix("//"), shape="object")
-        artifact.aliases = [artifact.name, *names]
+        name = f"{names[0]}//{source.path}".removesuffix("//")
+        # `add` would take the `@` before a commit for the end of a password.
+        artifact = self.children.setdefault((name,), Dependency("Artifact", name, shape="object"))
+        artifact.aliases = [name, *names]
         artifact.details += skills
 
     def list_chains(self) -> Iterator[tuple[Dependency, ...]]:
@@ -128,14 +126,15 @@ class Tracer:
     """Follows references for one agent.
 
     Attributes:
-        compiled: The objects of its project. They win over the other objects of its `environments`.
+        graph: The objects of its project, and behind those the other objects of its environments.
+        compiled: The objects of its project, whose paths are relative to it.
         directory: The project's directory in the repository.
         keys: The keys that only the compiler knows to be read, by the kind and name of their object.
     """
 
-    compiled: ObjectGraph
+    graph: ObjectGraph
+    compiled: Collection[Document]
     directory: str
-    environments: Sequence[Environment]
     keys: Mapping[tuple[str, str], set[str]] = field(default_factory=dict)
 
     def add_object(self, user: Dependency, document: Document, environment: str = "") -> Dependency:
@@ -144,40 +143,42 @@ class Tracer:
         if (ref.kind, ref.name, ref.namespace or user.namespace) != (user.kind, user.name, user.namespace):
             namespace = "" if ref.kind.startswith("Cluster") else ref.namespace or user.namespace
             user = user.add(ref.kind, ref.name or "", namespace, environment=environment)
-        if document in self.compiled.find(ref.kind, ref.namespace, ref.name or ""):
+        if document in self.compiled:
             user.sources.append(document.path)
         elif document.path:  # A built-in role has no file.
             user.sources.append(posixpath.relpath(document.path, self.directory or "."))
         return user
 
-    def add_references(
-        self, user: Dependency, document: Document, seen: Sequence[tuple[str, str]] = ()
-    ) -> None:
+    def add_references(self, user: Dependency, document: Document) -> None:
         """Add what a manifest refers to, directly or indirectly, even if no manifest defines it."""
-        for (kind, home, name, *_), at in locate_references(document):
-            if _LISTED_ELSEWHERE.fullmatch(kind) or (kind, name) in seen or len(seen) == _MAX_DEPTH:
+        uses: dict[tuple[object, ...], Dependency] = {(document,): user}
+        for *path, end in self.graph.list_paths(document, _is_listed_here):
+            user = uses[*path]
+            if isinstance(end, Document):
+                user.details += _list_details(end)
+                uses[*path, end] = self.add_object(user, end)
                 continue
-            namespace = home or user.namespace
-            found = self.compiled.find(kind, namespace, name)
-            for environment in () if found else self.environments:
-                found += environment.graph.find(kind, namespace, name)
-            # A model's host may only look like the name of a Service.
-            if not found and (not _NAME_FIELD.search(format_pattern(at)) or (kind == "Service" and not at)):
-                continue
-            use = user.add(kind, name, namespace, "secret" if kind == "Secret" else "object")
-            siblings = get_field(document.value, *at[:-1])
-            if kind in ("Secret", "ConfigMap"):
-                key = get_field(siblings, "key") or get_field(
-                    siblings, f"{str(at[-1]).removesuffix('Ref')}Key"
-                )
-                use.keys |= {str(key)} if key else self.keys.get((kind, name), {"*"})
-            elif "tools" in at:
-                tools = get_list(siblings, "toolNames") or get_list(document.value, *at[:-2], "tools")
-                use.shape = "server"
-                use.details += map(str, tools or ["all tools"])
-            for target in dict.fromkeys(found):
-                use.details += _list_details(target)
-                self.add_references(self.add_object(use, target), target, (*seen, (kind, name)))
+            is_found = self.graph.find(end.kind, end.namespace, end.name)
+            for at in list_references(path[-1])[end]:
+                # A model's host may only look like the name of a Service.
+                if is_found or (_NAME_FIELD.search(format_pattern(at)) and (at or end.kind != "Service")):
+                    uses[*path, end] = self._add_reference(user, end, path[-1], at)
+
+    def _add_reference(
+        self, user: Dependency, reference: Reference, document: Document, at: FieldPath
+    ) -> Dependency:
+        """Add what one field names, with the key or the tools that it selects."""
+        kind, namespace, name, *_ = reference
+        use = user.add(kind, name, namespace or user.namespace, "secret" if kind == "Secret" else "object")
+        siblings = get_field(document.value, *at[:-1])
+        if kind in ("Secret", "ConfigMap"):
+            key = get_field(siblings, "key") or get_field(siblings, f"{str(at[-1]).removesuffix('Ref')}Key")
+            use.keys |= {str(key)} if key else self.keys.get((kind, name), {"*"})
+        elif "tools" in at:
+            tools = get_list(siblings, "toolNames") or get_list(document.value, *at[:-2], "tools")
+            use.shape = "server"
+            use.details += map(str, tools or ["all tools"])
+        return use
 
     def add_server(
         self, user: Dependency, server: Server, ways: Sequence[ToolPower], environment: Environment
@@ -187,7 +188,11 @@ class Tracer:
         if (use := bound.get((server.namespace, server.name))) is None:
             # A shell also reaches the servers of sub-agents, and those at allowed hosts.
             manifest = server.origin.document
-            use = self.add_object(user, manifest) if manifest else user.add("Host", server.address)
+            use = (
+                self.add_object(user, manifest)
+                if manifest
+                else user.add("Host", format_address(server.address))
+            )
             use.shape = "server"
         use.risks.update(way.power.ability for way in ways)
         for hop in server.route.objects:
@@ -253,8 +258,13 @@ class Tracer:
                         self.add_object(entrance, step.document)
 
 
+def _is_listed_here(reference: Reference) -> bool:
+    """Leave out what the compiler's tree of sub-agents, or a profile, resolves more exactly."""
+    return not re.fullmatch(r".*Agent.*|Harness|ServiceAccount|.* label|\*", reference.kind)
+
+
 def _list_details(document: Document) -> Iterator[str]:
     """Yield the model and provider of a ModelConfig, or the destinations of an EgressPolicy."""
     for at, text in sorted(walk_fields(document.value.get("spec")), key=str):
         if at in (("model",), ("provider",)) or at[::2] == ("destinations", "origin"):
-            yield redact_url(text) if "://" in text else text
+            yield format_sentence(text)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache, partial
 from typing import Any
 
 from kagent_render.access.evaluation import Access
@@ -79,14 +80,15 @@ def list_overviews(
     config = Dependency("RenderConfig", "kagent-render", sources=[root.config.document.path])
     if needs_pause_image(root.config.target):
         config.add_image(root.config.substrate.pause_image or "")
-    compiled = ObjectGraph(preparation.documents)
+    # Most agents have the same environments, and so share a graph.
+    compiled, build_graph = set(preparation.documents), cache(partial(ObjectGraph, preparation.documents))
     outcomes: dict[Owner, PairOutcome | V0Agent | AgentOutcome] = {}
     outcomes.update((outcome.pair, outcome) for outcome in preparation.outcomes)
     outcomes.update((outcome.ref, outcome) for outcome in preparation.platform_agents.outcomes)
     by_environment = {access.environment: access for access in accesses}
     for owner, profiles in agents.items():
-        outcome = outcomes[owner]
-        tracer = Tracer(compiled, root.repo_path, [profile.environment for profile in profiles])
+        graphs = tuple(dict.fromkeys(profile.environment.graph for profile in profiles))
+        outcome, tracer = outcomes[owner], Tracer(build_graph(graphs), compiled, root.repo_path)
         if isinstance(outcome, V0Agent):
             overview = _read_v0_agent(outcome, tracer)
         elif isinstance(outcome, AgentOutcome):

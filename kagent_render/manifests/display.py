@@ -1,4 +1,4 @@
-"""Decide which values of a manifest may be printed. `diff` and `show` use `hide_values`.
+"""Decide which values of a manifest may be printed. `diff`, `show` and `graph` use `hide_values`.
 
 A password can be any text under any name, so this lists what may be shown, and hides the rest. Prose is the
 exception: a reviewer must read it, so it loses only the lines that have a recognizable credential.
@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
 
 HIDDEN: Final = "(not shown)"
@@ -59,7 +60,10 @@ _WORD: Final = re.compile(
     r"[a-z]{0,20}([A-Z]{1,8}[a-z]{2,15})*[A-Z]{0,12}s?|\d{1,12}|[a-zA-Z0-9]{1,4}|v\d(alpha|beta)\d|oauth2"
 )
 """Matches a part of a name that a person wrote, such as `readOnly` or `v1beta1`, unlike a random one."""
-_URL: Final = re.compile(r"(\w+://)(\S*@(?!sha256:))?([\w.${}()*-]+(?::\d+)?)(/[^\s?#;]*)?([?#;]\S*)?")
+_URL: Final = re.compile(
+    r"(\w+://)(\S*(?<!/)@(?!sha256:))?([\w.${}()*-]+(?::\d+)?|(?<=file://))(/[^\s?#;]*)?([?#;]\S*)?"
+)
+"""Matches a URL. A password may contain a slash, but `/@scope` is part of the path."""
 
 
 def hide_values(value: Any, path: Sequence[str]) -> Any:
@@ -104,6 +108,20 @@ def hide_values(value: Any, path: Sequence[str]) -> Any:
 def format_command(words: Sequence[str]) -> str:
     """Format a command line for display, without the arguments that may be credentials."""
     return " ".join(word if HIDDEN in word else shlex.quote(word) for word in hide_values(words, ("args",)))
+
+
+def format_address(address: str) -> str:
+    """Format a URL, or a repository or path without a scheme, without the parts that may be credentials."""
+    if "://" in address:
+        return sanitize_text(hide_values(address, ("url",)))
+    host, *segments = address.rpartition("@")[2].split("/")
+    return sanitize_text("/".join([host, *(part if _is_name(part) else "…" for part in segments)]))
+
+
+def format_sentence(text: str) -> str:
+    """Hide the credentials in a text of ours that quotes the names and URLs of manifests."""
+    text = re.sub(r"\w+://\S*[^\s,;)]", lambda url: format_address(url[0]), text)
+    return redact_credentials(text, HIDDEN)
 
 
 def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:

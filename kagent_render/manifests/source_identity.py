@@ -7,7 +7,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.manifests.display import format_address
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.syntax import has_userinfo
 
@@ -88,10 +89,10 @@ def format_origin(origin: Origin) -> str:
     if isinstance(origin, OciSource):
         return f"`{sanitize_text(origin.reference.rpartition('://')[2])}`"
     if isinstance(origin, GitSource) and origin.commit == SAME_COMMIT:
-        return f"this repository (as `{redact_url(origin.url)}`)"
+        return f"this repository (as `{format_address(origin.url)}`)"
     if isinstance(origin, GitSource):
-        return f"`{redact_url(origin.url)}` at `{sanitize_text(origin.commit)}`"
-    where = f" at `{redact_url(origin.endpoint)}`" if origin.endpoint else ""
+        return f"`{format_address(origin.url)}` at `{sanitize_text(origin.commit)}`"
+    where = f" at `{format_address(origin.endpoint)}`" if origin.endpoint else ""
     location = sanitize_text(f"s3://{origin.bucket}/{origin.key}")
     version = f" version `{sanitize_text(origin.version_id)}`" if origin.version_id else ""
     return f"`{location}`{version}{where}"

@@ -1,6 +1,7 @@
 """The graph of what agents depend on. It decides what is built, and what the review and `show` look at.
 
-A node is a Kubernetes object. An edge says that its target can change what its source does or who reaches it.
+An object leads, by way of a reference or a route, to each object that can change what it does. A reference is
+a node too, so that one to a missing object can be shown.
 Edges are found on demand, because agents reach few of the objects. The risk rules look objects up only here,
 and `follow` must reach all that they find, so that the inventory builds it or records a gap.
 """
@@ -9,10 +10,10 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
 _SERVER_KINDS: Final = ("RemoteMCPServer", "MCPServer", "ToolServer")
 _CHART_SERVICE: Final = re.compile(r"(.*-)?kagent(-ui|-controller|-tools|-oauth2-proxy)?")
 _LONG_CHAIN: Final = 6
+_MAX_REFERENCES: Final = 5
+"""Enough for the login of the store of a model's Secret. Longer paths could multiply without bound."""
 
 _Index = defaultdict[tuple[str, str], list[tuple[object, Document]]]
 """Maps a kind and a name to objects, each with the namespace in which it has that name."""
@@ -56,12 +59,14 @@ class ObjectGraph(Routes):
     """The dependencies among some objects.
 
     Attributes:
+        fallbacks: The graphs in which `find` looks for what this one lacks.
         missing: Collects the references that `follow` met and that match no object.
         dead_ends: Collects the Services at which the route to an MCP server ended without a workload.
     """
 
-    def __init__(self, objects: Iterable[Document]) -> None:
+    def __init__(self, objects: Iterable[Document], fallbacks: Sequence[ObjectGraph] = ()) -> None:
         super().__init__(objects)
+        self.fallbacks = fallbacks
         self.missing: set[Reference] = set()
         self.dead_ends: set[NamespacedName] = set()
         self._index: _Index = defaultdict(list)
@@ -87,24 +92,36 @@ class ObjectGraph(Routes):
         for document in list(found):
             if document not in self._reachable:
                 self._expand(document)
-                self._reachable[document] = [
-                    target for _, target in nx.generic_bfs_edges(self.edges, document)
-                ]
+                nodes = (node for _, node in nx.generic_bfs_edges(self.edges, document))
+                self._reachable[document] = [node for node in nodes if isinstance(node, Document)]
             found.update(dict.fromkeys(self._reachable[document]))
         # An Ingress is part of the path, but the issuer of its certificate is not.
         for document in list(found):
             found.update(dict.fromkeys(self._attached[document]))
         return list(found)
 
+    def list_paths(self, start: Document, is_wanted: Callable[[Reference], bool]) -> Iterable[list[Any]]:
+        """Return the paths along some references, depth first. Objects and references alternate in each."""
+        import networkx as nx  # slow to import
+
+        def is_named(source: object, target: object) -> bool:
+            if isinstance(source, Reference):
+                return target in self.find(source.kind, source.namespace, source.name)
+            return isinstance(target, Reference) and is_wanted(target)
+
+        self._expand(start)
+        named = nx.subgraph_view(self.edges, filter_edge=is_named)
+        return list(nx.all_simple_paths(named, start, nx.descendants(named, start), 2 * _MAX_REFERENCES))
+
     def _expand(self, start: Document) -> None:
         pending = [start]
         for document in pending:
             if document not in self._attached:
                 self._attached[document] = list(self.list_attached(document))
-                targets = [*self.route(document), *self.list_referenced(document)]
-                self.edges.add_node(document)
-                self.edges.add_edges_from((document, target) for target in targets)
-                pending += targets
+                links = {reference: self.resolve(reference) for reference in list_references(document)}
+                for link, targets in [(("route", document), self.route(document)), *links.items()]:
+                    self.edges.add_edges_from([(document, link), *((link, target) for target in targets)])
+                    pending += targets
 
     def list_consulted(self, reached: Iterable[Document]) -> Iterator[Document]:
         """Yield the further objects that the rules read. They must be built, but are no dependencies."""
@@ -122,7 +139,8 @@ class ObjectGraph(Routes):
 
     def find(self, kind: str, namespace: str | None, name: str) -> list[Document]:
         """Return every copy of an object, and the objects that create it or grant roles to it."""
-        return _look_up(self._index, kind, namespace, name)
+        found = _look_up(self._index, kind, namespace, name)
+        return found or [copy for graph in self.fallbacks for copy in graph.find(kind, namespace, name)]
 
     def list_names(self, kind: str) -> list[str]:
         """Return the names under which `find` has objects of a kind, in any namespace."""
@@ -145,10 +163,6 @@ class ObjectGraph(Routes):
                 found = self.resolve(Reference("ServiceAccount", reference.namespace, "kagent-tools"))
             self._resolved[reference] = found
         return self._resolved[reference]
-
-    def list_referenced(self, document: Document) -> list[Document]:
-        """Return the objects that an object refers to by name."""
-        return [target for reference in list_references(document) for target in self.resolve(reference)]
 
     def route(self, document: Document) -> list[Document]:
         """Return the objects that get the requests for an MCP server or a model, or those of a shell."""

@@ -7,10 +7,9 @@ matches every namespace. False matches are possible, but they only make a review
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, lru_cache
-from typing import Any, Final, NamedTuple
-from weakref import WeakKeyDictionary
+from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
@@ -135,53 +134,31 @@ def is_installation(document: Document) -> bool:
     return bool(re.fullmatch(pattern, ref.name or ""))
 
 
-_references: Final[WeakKeyDictionary[Document, list[Reference]]] = WeakKeyDictionary()
+@lru_cache(maxsize=8192)  # Each round of builds follows the same objects again.
+def list_references(document: Document) -> Mapping[Reference, Sequence[FieldPath]]:
+    """Return each reference in an object with its fields. The field is empty if a controller adds it."""
+    found: dict[Reference, list[FieldPath]] = {reference: [()] for reference in _list_implied(document)}
+    for at, text in walk_fields({key: document.value.get(key) for key in ("spec", "roleRef")}):
+        if text and (kind := _guess_kind(at)):
+            found.setdefault(_read_reference(document, at, text, kind), []).append(at)
+    return found
 
 
-def list_references(document: Document) -> list[Reference]:
-    """Return the references in an object, including those that a controller adds."""
-    if document not in _references:
-        found = list(_list_implied(document))
-        for key in ("spec", "roleRef"):
-            _collect(document, document.value.get(key), (key,), found)
-        _references[document] = list(dict.fromkeys(found))
-    return _references[document]
-
-
-def locate_references(document: Document) -> Iterator[tuple[Reference, FieldPath]]:
-    """Yield each reference in `spec` with its field, which is empty if a controller adds the reference."""
-    yield from ((reference, ()) for reference in _list_implied(document))
-    for at, text in walk_fields(document.value.get("spec"), ("spec",)):
-        keys, found = tuple(key for key in at if isinstance(key, str)), list[Reference]()
-        if _ROUTING_FIELDS.isdisjoint(keys):
-            _collect(document, text, keys, found, get_field(document.value, *at[:-1]))
-        yield from ((reference, at) for reference in found)
-
-
-def _collect(
-    document: Document, value: Any, keys: tuple[str, ...], found: list[Reference], parent: Any = None
-) -> None:
-    """Add the references in `value` to `found`. `keys` is its path without list indexes."""
-    if isinstance(value, dict):
-        for key, child in value.items():
-            if key not in _ROUTING_FIELDS:
-                _collect(document, child, (*keys, key), found, value)
-    elif isinstance(value, list):
-        for child in value:
-            _collect(document, child, keys, found)
-    elif isinstance(value, str) and value and (kind := _guess_kind(keys)):
-        siblings = as_mapping(parent) if keys[-1] == "name" else {}
-        kind = str(siblings.get("kind") or ("Secret" if siblings.get("type") == "Secret" else kind))
-        prefix, _, name = value.rpartition("/")  # kagent 0.x accepts `NAMESPACE/NAME`.
-        namespace = prefix or str(siblings.get("namespace") or "") or document.ref.namespace
-        is_compiled = kind not in ("Secret", ANY) and _POD_FIELDS.isdisjoint(keys) and is_primary(document)
-        found.append(Reference(kind, namespace, name, is_compiled, not _PROMPT_FIELDS.isdisjoint(keys)))
+def _read_reference(document: Document, at: FieldPath, text: str, kind: str) -> Reference:
+    siblings = as_mapping(get_field(document.value, *at[:-1])) if at[-1] == "name" else {}
+    kind = str(siblings.get("kind") or ("Secret" if siblings.get("type") == "Secret" else kind))
+    prefix, _, name = text.rpartition("/")  # kagent 0.x accepts `NAMESPACE/NAME`.
+    namespace = prefix or str(siblings.get("namespace") or "") or document.ref.namespace
+    is_compiled = kind not in ("Secret", ANY) and _POD_FIELDS.isdisjoint(at) and is_primary(document)
+    return Reference(kind, namespace, name, is_compiled, not _PROMPT_FIELDS.isdisjoint(at))
 
 
 @cache
-def _guess_kind(keys: tuple[str, ...]) -> str | None:
+def _guess_kind(at: FieldPath) -> str | None:
+    if not _ROUTING_FIELDS.isdisjoint(at):
+        return None
     # In `secretRef.name`, it is the enclosing field that says what is named.
-    field = next(key for key in reversed(keys) if key not in ("name", "ref")).lower()
+    field = next(key for key in reversed(at) if isinstance(key, str) and key not in ("name", "ref")).lower()
     return next((kind for pattern, kind in _KIND_BY_FIELD.items() if re.search(pattern, field)), None)
 
 
