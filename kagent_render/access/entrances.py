@@ -50,7 +50,7 @@ _BYPASS: Final = re.compile(
 _ADMISSION: Final = re.compile(r"(?i)email.domain|emails.file|jwt|audience|htpasswd|insecure|github.user")
 """Matches the options of a login proxy of which each further one admits more users."""
 _ROUTINE_FEATURE: Final = re.compile(
-    r"(?i)target.*|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
+    r"(?i)target(Ref|Selector)s?|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
     r"|compress(ion)?|tcpKeepalive|healthCheck|connection|loadBalancer|circuitBreaker"
 )
 """Matches the fields of a policy that do not decide who may call what."""
@@ -333,6 +333,11 @@ def _list_settings(document: Document, environment: Environment) -> Iterator[Set
         yield Setting("the authentication", "", pod.step())
         for container in pod.containers:
             yield from pod.list_settings(container)
+            # We know only oauth2-proxy's options. Any option of another proxy may decide who gets in.
+            image = str(container.spec.get("image"))
+            if LOGIN_PROXY.search(image) and not re.search("oauth2[-_]proxy", image):
+                values = {name: value for name, value, _ in pod.list_settings(container)}
+                yield Setting("the authentication", freeze(values), pod.step())
         for setting in pod.list_configuration():
             options = re.findall(r"(?m)^(\w+) *= *(\[[^\]]*\]|.*)", setting.value)
             yield from [Setting(name, value, setting.step) for name, value in options] or [setting]

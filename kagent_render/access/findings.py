@@ -13,7 +13,7 @@ from kagent_render.access.report import format_abilities, format_names, format_p
 from kagent_render.access.rules.credential import CONVERSATIONS
 from kagent_render.access.steps import MAY_NOT_BE_DEPLOYED, NOT_IN_USE, Restriction, Step
 from kagent_render.common.diagnostics.model import SourcePosition
-from kagent_render.manifests.credentials import redact_credentials
+from kagent_render.manifests.display import format_sentence
 from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.toolpins import Ability
 
@@ -152,12 +152,11 @@ def write_finding(rule: str, cause: Step, gains: Sequence[Gain], dropped: Sequen
     else:
         message, detail = _write_sentences(cause, gains, dropped), str(cause)
     position = cause.position or SourcePosition("", 1, 1)
-    message, detail = (redact_credentials(text, "(not shown)") for text in (message, detail))
     environment = gains[0].profile.environment.name
     return Finding(
         rule,
-        message,
-        detail,
+        format_sentence(message),
+        format_sentence(detail),
         tuple(sorted(agents)),
         environment,
         position.path,

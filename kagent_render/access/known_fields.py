@@ -96,12 +96,6 @@ class UnknownField(NamedTuple):
     item: object
 
 
-def read_unknown_fields(document: Document) -> dict[str, Any]:
-    """Return `{"spec": ...}` with only the unknown fields of an object, or `{}` if it has none."""
-    spec = _subtract(document.value.get("spec"), _list_modeled(document.ref.api_version, document.ref.kind))
-    return {"spec": spec} if spec else {}
-
-
 def list_unknown_fields(document: Document) -> Iterator[UnknownField]:
     """Yield each unknown field of an object's `spec`. For a kind that we do not read, all are unknown."""
     is_read = is_input(document) or document.ref.kind == "SandboxTemplate"
@@ -138,17 +132,3 @@ def _describe_shape(field: FieldShape) -> Mapping[str, Any] | None:
     if model is None or get_shape(model).extra:
         return None
     return {name: _describe_shape(child) for name, child in get_shape(model).fields.items()}
-
-
-def _subtract(value: Any, modeled: Mapping[str, Any] | None) -> Any:
-    """Return the parts of `value` that are not in `modeled`, or something empty if there are none."""
-    if modeled is None or not isinstance(value, dict | list):
-        return None
-    if isinstance(value, list):
-        # The whole item is kept, so that moving an unknown field to another item is a change.
-        return [item for item in value if _subtract(item, modeled)]
-    rest = {key: part for key, part in value.items() if key not in modeled}
-    for key in value.keys() & modeled.keys():
-        if inner := _subtract(value[key], modeled[key]):
-            rest[key] = inner
-    return rest

@@ -143,11 +143,9 @@ NO_SHELL = controller(**{"controller.yaml": "runtimeDefaults: {builtinTools: {di
 LOGIN = controller(AUTH_MODE="trusted-proxy")
 
 
-def login_proxy(*args: str) -> Json:
+def login_proxy(*args: str, image: str = "example.com/oauth2-proxy") -> Json:
     upstream = ["--upstream=http://kagent-ui:8080", *args]
-    return files(
-        proxy=workload("kagent/oauth2-proxy", "default", image="example.com/oauth2-proxy", args=upstream)
-    )
+    return files(proxy=workload("kagent/oauth2-proxy", "default", image=image, args=upstream))
 
 
 def route(
@@ -1316,6 +1314,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
             READS_CONFIG | config_map(),
             config_map(API="https://a.example.com"),
         ),
+        "proxy whose name ends like NO_PROXY": ({}, own_pod(env=env(TRINO_PROXY="http://a.example.com"))),
+        "host before a path with an at sign": (
+            own_pod(env=env(REGISTRY="http://a.example.com:4873/@shop")),
+            own_pod(env=env(REGISTRY="http://b.example.com:4873/@shop")),
+        ),
         "traces of an agent": ({}, own_pod(env=env(OTEL_EXPORTER_OTLP_ENDPOINT="https://a.example.com"))),
         "proxy after its exceptions": (
             {},
@@ -1577,6 +1580,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "variable": (unknown(), unknown(env=env(MODE="admin"))),
         "variable removed": (unknown(env=env(MODE="safe")), unknown()),
         "read-only removed": (unknown(args=["--read-only"]), unknown()),
+        "read-only removed before a package": (unknown(args=["--read-only", "db"]), unknown(args=["db"])),
+        "read-only in other words removed": (unknown(env=env(READ_ONLY="yes")), unknown()),
+        "path after a logging option": (unknown(args=["--debug", "/a/*"]), unknown(args=["--debug", "/*"])),
         "read-only turned off": (unknown(), unknown(args=["--no-read-only"])),
         "redacted variable": (unknown(env=env(PASSWORD="a")), unknown(env=env(PASSWORD="b"))),
         "configuration": (configured("write: false"), configured("write: true")),
@@ -1920,6 +1926,14 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "proxy skips a login": (
             login_proxy() | route("kagent/oauth2-proxy"),
             login_proxy("--skip-auth-route=/api"),
+        ),
+        "option of another login proxy": (
+            login_proxy(image="kube-rbac-proxy") | route("kagent/oauth2-proxy"),
+            login_proxy("--ignore-paths=/*", image="kube-rbac-proxy"),
+        ),
+        "field of a policy that only starts like a target": (
+            route() | policy(targetGroups=["a"]),
+            policy(targetGroups=["b"]),
         ),
         "login settings left out": (
             dict(zip(("kagent.yaml", "login.yaml"), LOGIN["kagent.yaml"].rsplit("---", 1), strict=True))
@@ -2502,6 +2516,18 @@ ROUTINE: dict[str, Scenario] = {
         kmcp(cmd="npx", args=["-y", "@azure/mcp@2.0.0-beta.1"]),
         kmcp(cmd="npx", args=["-y", "@azure/mcp@2.0.0-beta.2"]),
     ),
+    "hosts without a proxy": ({}, own_pod(env=env(no_proxy="a.example.com:80"))),
+    "cookie of a login proxy": (
+        login_proxy() | route("kagent/oauth2-proxy"),
+        login_proxy("--cookie-expire=1h"),
+    ),
+    "own gateway under another name": (
+        rewritten(controller(), **{"name: kagent-controller": "name: api"}),
+        rewritten(
+            controller(**{"controller.yaml": "runtimeDefaults: {gatewayUrl: 'http://api.kagent'}"}),
+            **{"name: kagent-controller": "name: api"},
+        ),
+    ),
     "read-only turned on": (unknown(env=env(READ_ONLY="false")), unknown(env=env(READ_ONLY="true"))),
     "variable moved to a ConfigMap": (
         unknown(env=env(MODE="read")),
@@ -2581,6 +2607,10 @@ WITH_CREDENTIALS: dict[str, Scenario] = {
         {},
         hosted("https://mcp.example.com/api/mcp/s/tulipZjQ4NmE3YjktMTIzNC00YWJjLWRlZjA/mcp"),
     ),
+    "path of a repository": (argo(), argo("https://git.example.com/tulipZq7mK2vXp9Lr4/fleet.git")),
+    "password of a repository": (argo(), argo("https://bob:a/tulip@git.example.com/fleet.git")),
+    "path of a route": ({}, route(matches=[{"path": {"value": "/hook/tulipZq7mK2vXp9Lr4"}}])),
+    "audience": ({}, hosted(actorJwt={"audiences": ["https://a.example.com/tulipZq7mK2vXp9Lr4"]})),
     "password with a slash": ({}, own_pod(env=env(DB="postgres://app:tulip/x9@db.example.com/a"))),
     "password with a comma": ({}, own_pod(env=env(DB="postgres://app:tulip,x9@db.example.com/a"))),
     "password with a hash": ({}, own_pod(env=env(CACHE="redis://:tulip2#x@cache.example.com"))),

@@ -7,6 +7,7 @@ import yaml
 
 from kagent_render.manifests.display import hide_values
 from kagent_render.sources.files.outlines import outline_file
+from tests.access.objects import agent, model, to_yaml
 from tests.inputs.repository import Repository
 from tests.review.test_meaning import kmcp
 from tests.review.test_v0 import repo, review
@@ -42,6 +43,17 @@ def test_password_is_in_no_output(repo: Repository, settings: dict[str, Any]) ->
     assert "tulip" not in result.out + run("diff", "-v", cwd=repo.path).out + repo.run("show").out
 
 
+@pytest.mark.parametrize("command", ["diff", "show", "graph"])
+def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: str) -> None:
+    repo.write({"model.yaml": to_yaml([model()])})
+    repo.commit()
+    skill = {"name": "triage", "url": "https://git.example.com/Zq7tulip2vXp9Lr4/skills.git", "ref": "main"}
+    repo.write({"medic.yaml": to_yaml([agent(spec={"skills": {"gitRefs": [skill]}})])})
+    output = str(repo.run(command).json)
+    assert "https://git.example.com/…/skills.git" in output
+    assert "tulip" not in output
+
+
 @pytest.mark.parametrize(
     ("path", "text"),
     [
@@ -67,6 +79,7 @@ def test_what_a_reviewer_needs_is_shown() -> None:
         env: [{name: LOG_LEVEL, value: debug}, {name: A, valueFrom: {secretKeyRef: {name: a, key: token}}}]
         config: {approvals: {cron_mode: approve}}
         maxTokens: 4096
+        endpoint: https://a.example/@scope/server/mcp
         url: https://a.example/v1/mcp?read_only=true
     """)
     assert hide_values(value, ("spec",)) == value

@@ -26,6 +26,8 @@ LOGGING: Final = re.compile(
 )
 """Matches the names of the settings for logs and traces."""
 
+_NO_PROXY: Final = re.compile(r"(?i).*[ _-]no_proxy")
+
 
 def shared(find: Callable[_P, Iterable[_T]]) -> Callable[_P, Sequence[_T]]:
     """Cache what a generator yields, because many agents share one model, server or Harness."""
@@ -48,7 +50,7 @@ def list_addresses(pod: Pod) -> Iterator[Connection]:
     settings = [setting for container in pod.containers for setting in pod.list_settings(container)]
     for name, value, step in (*settings, *pod.list_configuration(), *pod.list_secret_templates()):
         # The traces of an agent hold its conversations, whereas those of a server are only logging.
-        if name.upper().endswith("NO_PROXY") or (pod_template(pod.document) and LOGGING.fullmatch(name)):
+        if _NO_PROXY.fullmatch(name) or (pod_template(pod.document) and LOGGING.fullmatch(name)):
             continue
         addresses = find_addresses(value)
         if re.search(r"(?i)(host|proxy|endpoint|url|addr(ess)?)$", name):

@@ -10,7 +10,7 @@ from typing import Final
 from kagent_render.access.entrances import read_installation, simplify_name
 from kagent_render.access.environments import Environment
 from kagent_render.access.grants import Grant, Wording
-from kagent_render.access.known_fields import read_unknown_fields
+from kagent_render.access.known_fields import list_unknown_fields
 from kagent_render.access.pods import Pod, SecretUse, Setting, list_secrets
 from kagent_render.access.powers import named_extent
 from kagent_render.access.profiles import Connection, Profile, read_connection
@@ -20,9 +20,8 @@ from kagent_render.access.rules.common import (
     name_host,
     shared,
 )
-from kagent_render.access.servers import Server
+from kagent_render.access.servers import Server, normalize_address
 from kagent_render.access.steps import Restriction, freeze, step_at
-from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
 from kagent_render.manifests.objects import (
@@ -36,7 +35,6 @@ from kagent_render.sources.links.routes import pod_template
 
 CONVERSATIONS: Final = "the conversations"
 
-_OWN_SERVICE: Final = re.compile(r"https?://[\w-]*(kagent-controller|atenet-router)[.:]")
 _SERVICE_URL: Final = re.compile(r"(\w+://)?[\w.-]+\.svc(\.cluster\.local)?\.?(:\d+)?(/|$)")
 
 
@@ -79,7 +77,7 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
     # A snapshot holds a sandbox's memory, and the tools URL receives its messages to sub-agents.
     for at, text in walk_fields(holder.value):
         if at[-2:] in (("substrate", "snapshotLocation"), ("snapshotPolicy", "location"), ("tools", "url")):
-            place = re.sub(r"(//[^/]*).*", r"\1", redact_url(text))
+            place = re.sub(r"//(?:[^/]*@)?([^/?#]*).*", r"//\1", text)
             yield Grant(
                 ("state", place), Wording(CONVERSATIONS, "go to", target=place), (step_at(holder, *at),)
             )
@@ -87,7 +85,7 @@ def _list_state_locations(holder: Document) -> Iterator[Grant]:
 
 def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
     for controller in filter(pod_template, filter(is_installation, profile.documents)):
-        yield from _list_controller_credentials(controller.ref.namespace or "", profile.environment)
+        yield from _list_controller_credentials(controller, profile.environment)
     # The agents of a chart that could not be built are unknown, but their Secrets may still be repointed.
     for source in {gap.source for gap in profile.gaps if gap.source and gap.grants}:
         for found in source.guess_secrets(profile.environment.graph):
@@ -97,8 +95,8 @@ def _list_installation_credentials(profile: Profile) -> Iterator[Grant]:
             )
 
 
-def _list_controller_credentials(namespace: str, environment: Environment) -> Iterator[Grant]:
-    installation = read_installation(environment)
+def _list_controller_credentials(controller: Document, environment: Environment) -> Iterator[Grant]:
+    installation, namespace = read_installation(environment), controller.ref.namespace or ""
 
     def send(address: Setting, *tokens: str) -> Iterator[Grant]:
         return _send(Connection(address.value, namespace, address.step, tokens=tokens), environment)
@@ -106,11 +104,16 @@ def _list_controller_credentials(namespace: str, environment: Environment) -> It
     # The controller can send all calls between agents and tools through a proxy.
     for proxy in installation.find_enabled("proxyurl"):
         yield from send(proxy, CONVERSATIONS)
-    # In kagent 1.0 every message passes these, which are normally its own Services.
+    # In kagent 1.0 every message passes these, which are normally its own Service and Substrate's router.
+    services = environment.graph.list_services(controller)
+    defaults = (f"kagent-controller.{namespace}", "atenet-router.ate-system")
     for hop in installation.find_enabled(
         "defaultsgatewayurl", "defaultscontrolplaneurl", "substraterouterurl"
     ):
-        if not _OWN_SERVICE.match(hop.value) or environment.graph.trace(hop.value, namespace).external_hosts:
+        route = environment.graph.trace(hop.value, namespace)
+        host = normalize_address(hop.value, namespace).partition("/")[0]
+        is_own = host in defaults or any(first in services for first in route.objects[:1])
+        if not is_own or route.external_hosts:
             yield from send(hop, CONVERSATIONS)
     # Traces hold each tool call. In kagent 1.0, these switches add the prompts and replies.
     switches = installation.find_enabled("capturecontent", "capturerawapibodies")
@@ -126,7 +129,7 @@ def _list_controller_credentials(namespace: str, environment: Environment) -> It
         )
     audiences = installation.find("tokenpropagationaudiences", "tokenpropagationresources")
     for service in installation.find_enabled("stswellknownuri"):
-        requests = [f"a request for a token for {redact_url(audience.value)}" for audience in audiences]
+        requests = [f"a request for a token for {audience.value}" for audience in audiences]
         yield from send(service, "the caller's token", *requests)
     for name, _, step in installation.find_enabled("insecure"):
         # A variable, an argument and a key of its ConfigMap are the same switch.
@@ -239,14 +242,15 @@ def _list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant
 
 
 @shared
-def _list_model_credentials(model: Document, namespace: str, environment: Environment) -> list[Grant]:
+def _list_model_credentials(model: Document, namespace: str, environment: Environment) -> Iterator[Grant]:
     spec = as_mapping(model.value.get("spec"))
     name = str(spec.get("provider") or "OpenAI")
     provider = PROVIDERS.get(name)
-    settings = as_mapping(spec.get(provider.block) if provider else spec)
+    settings = dict(as_mapping(spec.get(provider.block) if provider else spec))
     # kagent ignores a misspelled `baseURL`, which therefore must not excuse the real field.
-    unknown = as_mapping(get_field(read_unknown_fields(model), "spec", provider.block) if provider else None)
-    settings = {key: value for key, value in settings.items() if unknown.get(key) != value}
+    for at, _, _ in list_unknown_fields(model):
+        if provider and at[:-1] == ("spec", provider.block):
+            settings.pop(str(at[-1]))
     urls = [text for at, text in walk_fields(settings) if re.search("(?i)(url|host|endpoint)$", str(at[-1]))]
     if source := as_mapping(settings.get("endpointFrom")):
         copies = environment.find("ConfigMap", namespace, str(source.get("name")))
@@ -255,28 +259,25 @@ def _list_model_credentials(model: Document, namespace: str, environment: Enviro
     # Without a URL, the place is the provider. Another cloud project has another owner.
     unnamed = f"https://{settings.get('projectID') or 'api'}.{name}"
     default = (provider and provider.default_endpoint) or unnamed
-    grants: list[Grant] = []
     for url in list(filter(None, urls)) or [default]:
         address = url if "://" in url else f"http://{url}"
         connection = read_connection(address, [(step_at(model, "spec"), namespace)], environment)
         label = f"the provider {name} {settings.get('projectID') or ''}".strip() if url == unnamed else ""
-        grants += _send(
+        yield from _send(
             connection._replace(tokens=[CONVERSATIONS, *connection.tokens], label=label), environment
         )
-        grants += _list_gateway_credentials(environment.graph.trace(address, namespace).objects, environment)
-    return grants
+        yield from _list_gateway_credentials(environment.graph.trace(address, namespace).objects, environment)
 
 
 @shared
-def _list_server_credentials(server: Server, environment: Environment) -> list[Grant]:
-    grants = list(_list_gateway_credentials(server.route.objects, environment))
+def _list_server_credentials(server: Server, environment: Environment) -> Iterator[Grant]:
+    yield from _list_gateway_credentials(server.route.objects, environment)
     for pod in server.pods:
-        grants += _list_pod_credentials(pod)
+        yield from _list_pod_credentials(pod)
         # A server logs in to the address that it is given, and a proxy sees its account's token.
         for connection in list_addresses(pod):
             if any(list_secrets(pod.document, pod.namespace)) or "_PROXY" in freeze(pod.spec).upper():
-                grants += _send(connection._replace(tokens=[f"the login of {pod.name}"]), environment)
-    return grants
+                yield from _send(connection._replace(tokens=[f"the login of {pod.name}"]), environment)
 
 
 def _list_gateway_credentials(hops: Iterable[Document], environment: Environment) -> Iterator[Grant]:

@@ -10,12 +10,14 @@ from kagent_render.access.environments import Environment
 from kagent_render.access.grants import Grant, Wording
 from kagent_render.access.profiles import Profile
 from kagent_render.access.rbac import ANY
+from kagent_render.access.report import list_services
 from kagent_render.access.rules.common import (
     shared,
 )
 from kagent_render.access.servers import Server
 from kagent_render.access.steps import Restriction, Step, freeze, step_at
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.manifests.display import format_address
 from kagent_render.manifests.objects import (
     get_field,
 )
@@ -72,7 +74,7 @@ def _list_ways_in(namespace: str, name: str, environment: Environment) -> Iterat
                 Wording(
                     subject,
                     "can be reached through",
-                    target=f"{way} at {path}" if path[1:].endswith("/*") else way,
+                    target=f"{way} at {format_address(path)}" if path[1:].endswith("/*") else way,
                     note=note,
                 ),
                 steps,
@@ -105,29 +107,22 @@ def _describe_checks(checks: Sequence[str], service: str, environment: Environme
 
 
 @shared
-def _list_server_exposure(server: Server, environment: Environment) -> list[Grant]:
-    route, grants = server.route, list[Grant]()
-    services = list(route.dead_ends)
-    for hop in route.objects:
-        if hop.ref.kind in ("Service", "MCPServer"):
-            services.append((hop.ref.namespace or server.namespace, hop.ref.name or ""))
-    for namespace, name in services:
-        grants += _list_ways_in(namespace, name, environment)
+def _list_server_exposure(server: Server, environment: Environment) -> Iterator[Grant]:
+    route = server.route
+    for namespace, name in list_services(server):
+        yield from _list_ways_in(namespace, name, environment)
     # A gateway may hide tools from the agent, which gets them back by calling the server directly.
     restrictions = read_restrictions(environment, route.objects)
     for end in (*route.external_hosts, *route.dead_ends, *(pod.name for pod in server.pods)):
         subject, path = f"the route to server {server.name}", (server.origin,)
-        grants.append(
-            Grant(
-                ("route", end),
-                Wording(subject),
-                path,
-                restrictions=restrictions,
-                is_per_agent=True,
-                is_only_restrictions=True,
-            )
+        yield Grant(
+            ("route", end),
+            Wording(subject),
+            path,
+            restrictions=restrictions,
+            is_per_agent=True,
+            is_only_restrictions=True,
         )
-    return grants
 
 
 def _list_allowed_namespaces(document: Document, home: str, environment: Environment) -> Iterator[Grant]:

@@ -13,9 +13,9 @@ from kagent_render.access.rules.common import (
     name_repository,
 )
 from kagent_render.access.steps import Step, step_at
-from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests import v0
+from kagent_render.manifests.display import format_address
 from kagent_render.manifests.objects import (
     get_field,
     get_list,
@@ -37,19 +37,21 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
         if source.definition is None:
             continue
         for origin, step in _list_repositories(source, source.definition, environment):
-            yield Grant(origin, Wording("", f"is deployed from {origin}"), (step,))
+            repository, space, branch = origin.partition(" ")
+            text = f"is deployed from {format_address(repository)}{space}{branch}"
+            yield Grant(origin, Wording("", text), (step,))
         if (destination := read_destination(source)) not in ("", "in-cluster"):
             path = (step_at(source.definition, "spec", "destination"),)
-            yield Grant(
-                ("cluster", destination), Wording("", f"is deployed to {redact_url(destination)}"), path
-            )
+            yield Grant(("cluster", destination), Wording("", f"is deployed to {destination}"), path)
     # A mirror answers for every skill and chart of a registry.
     if config := profile.project.config:
         step = step_at(config, "spec", "artifacts")
         for at, text in walk_fields(get_field(config.value, *step.field)):
             if {"mirrors", "insecure"} & set(at):
                 yield Grant(
-                    (v0.format_pattern(at), text), Wording("", f"downloads from {redact_url(text)}"), (step,)
+                    (v0.format_pattern(at), text),
+                    Wording("", f"downloads from {text}"),
+                    (step,),
                 )
 
 

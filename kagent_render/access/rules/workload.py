@@ -26,7 +26,6 @@ from kagent_render.access.rules.common import (
 )
 from kagent_render.access.servers import Server
 from kagent_render.access.steps import Restriction, Step, freeze, step_at
-from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.display import HIDDEN, hide_values
 from kagent_render.manifests.objects import (
@@ -42,7 +41,7 @@ from kagent_render.sources.links.routes import pod_template
 _VERBOSITY: Final = re.compile(r"(?i).*[ _-](debug|verbose|verbosity)")
 
 _LOG_VALUE: Final = re.compile(
-    r"(?i)(trace|debug|info|warn(ing)?|error|fatal|json|text|console|logfmt|true|false|\d|\S*\*)( |$)"
+    r"(?i)(trace|debug|info|warn(ing)?|error|fatal|json|text|console|logfmt|true|false|\d|[\w:,.-]*\*)( |$)"
 )
 
 _READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?")
@@ -118,11 +117,10 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
 
 
 @shared
-def _list_image_grants(image: str, step: Step) -> Iterator[Grant]:
-    if not KAGENT_IMAGE.fullmatch(image):
-        yield Grant(
-            ("image", "", name_repository(image)), Wording("", f"runs code from {redact_url(image)}"), (step,)
-        )
+def _list_image_grants(image: str, step: Step, holder: str = "") -> Iterator[Grant]:
+    if image and not KAGENT_IMAGE.fullmatch(image):
+        wording = Wording(holder, f"runs code from {image}")
+        yield Grant(("image", holder, name_repository(image)), wording, (step,))
 
 
 def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
@@ -139,18 +137,17 @@ def _list_controller_images(profile: Profile) -> Iterator[tuple[str, Step]]:
 
 
 @shared
-def _list_server_grants(server: Server, environment: Environment) -> list[Grant]:
-    grants: list[Grant] = []
+def _list_server_grants(server: Server, environment: Environment) -> Iterator[Grant]:
     unplaced = list(server.accounts)
     for pod in server.pods:
-        grants += _list_pod_grants(pod, is_opaque=True)
-        grants += _list_roles(pod.name, pod.accounts) if not pod.programs else ()
+        yield from _list_pod_grants(pod, is_opaque=True)
+        yield from _list_roles(pod.name, pod.accounts) if not pod.programs else ()
         unplaced.remove(pod.accounts[0])
     # The workloads behind these Services are not in the repository, but Git can still give them roles.
     for account in unplaced:
         name = f"server {'/'.join(account.name)}"
-        grants += _list_identities(name, account, environment)
-        grants += _list_roles(name, [account]) if server.gaps else ()
+        yield from _list_identities(name, account, environment)
+        yield from _list_roles(name, [account]) if server.gaps else ()
     # The same URL can be routed to another program.
     path = tuple(step_at(hop, "spec") for hop in server.route.objects)
     ends = [host for host in server.route.external_hosts if not server.address.startswith(f"{host}/")]
@@ -162,8 +159,7 @@ def _list_server_grants(server: Server, environment: Environment) -> list[Grant]
     subject = f"server {server.namespace}/{server.name}"
     for end in (*ends, *(pod.name for pod in server.pods)) if server.gaps else ():
         text = "is outside the catalog" if end == subject else f"leads to {end}"
-        grants.append(Grant((server.address, end), Wording(subject, text, is_detail=bool(server.pods)), path))
-    return grants
+        yield Grant((server.address, end), Wording(subject, text, is_detail=bool(server.pods)), path)
 
 
 def _own(holder: str, value: Hashable, text: str, *path: Step, target: str = "") -> Grant:
@@ -187,10 +183,7 @@ def _list_pod_grants(pod: Pod, *, is_opaque: bool) -> Iterator[Grant]:
         )
         # A new agent may share the image of another. A server gets Secrets and roles of its own.
         holder, step = pod.name if is_opaque else "", pod.step(*container.field, "image")
-        if image and not KAGENT_IMAGE.fullmatch(image):
-            yield Grant(
-                ("image", holder, name_repository(image)), Wording(holder, f"runs code from {image}"), (step,)
-            )
+        yield from _list_image_grants(image, step, holder)
         own_commands = load_catalog()[container.program.name].commands if container.program else ()
         for setting in pod.list_settings(container):
             # A command can replace any program. The catalog judges the other options of those that it knows.
@@ -216,7 +209,8 @@ def _list_setting_grants(pod: Pod, settings: Iterable[Setting], *, is_opaque: bo
             text, target = _describe_setting(pod, name, value)
             yield _own(pod.name, (name, unversioned), text, step, target=target)
             # Only the program knows whether a setting restricts it, so removing one counts as well.
-            if is_opaque and "initContainers" not in step.field and not _READ_ONLY.fullmatch(name):
+            is_writable = _READ_ONLY.fullmatch(name) and value.lower() in ("false", "0", "no", "off")
+            if is_opaque and "initContainers" not in step.field and not is_writable:
                 restrictions.add(Restriction(name, step._replace(text=name)))
     yield replace(
         _own(pod.name, "restrictions", "", pod.step()),
