@@ -63,7 +63,7 @@ from kagent_render.sources.files.units import (
 )
 from kagent_render.sources.links.graph import ObjectGraph
 from kagent_render.sources.links.references import Reference, is_agent, list_upstreams
-from kagent_render.sources.links.routes import PROXY
+from kagent_render.sources.links.routes import MESH_ROOT, PROXY
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
@@ -93,6 +93,7 @@ _REDIRECTS: Final = re.compile(r"\b(Kustomization|Application)\b|spec[/.](path|s
 _KAGENT_RELEASE: Final = re.compile(rb"(?m)^[^#\n]*(chart: kagent|/helm/kagent)$")
 _SHARED_ROLE: Final = re.compile(rb"system:(serviceaccounts|authenticated)|k8s\.io/aggregate-to")
 _ROLES: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
+_NAMESPACE_WIDE: Final = frozenset(("AuthorizationPolicy", "PeerAuthentication", "ExternalSecret"))
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
 _VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
 _CLUSTER_STATE: Final = re.compile(rb"\blookup\b|\.Capabilities|\.Release\.(Is|Revision)")
@@ -976,6 +977,10 @@ class HelmSource(Source):
         if self.deploys_others() or any(
             name in self._names or name.startswith(f"{self.release.name}-") for name in needs.targets
         ):
+            return True
+        # These act on the Pods and Secrets of a namespace, without naming any Service or account.
+        places = {self.release.namespace, *self._names}
+        if needs.reached and self._names & _NAMESPACE_WIDE and places & {MESH_ROOT, *needs.namespaces}:
             return True
         has_archive = any(path.endswith(".tgz") for path in self._chart_files)
         if not needs.reached or not (has_archive or self._names & _ROLES):

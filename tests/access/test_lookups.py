@@ -11,7 +11,7 @@ from kagent_render.pipeline.inventory import open_view
 from kagent_render.pipeline.options import RunOptions, no_progress
 from tests.access.objects import Json
 from tests.access.scenarios import BASE, GAINS, ROUTINE
-from tests.inputs.repository import Repository
+from tests.inputs.repository import Repository, application
 
 pytestmark = pytest.mark.slow
 
@@ -44,6 +44,17 @@ def scatter(repo: Repository, files: Json) -> None:
         )
         if renamed:
             repo.write({f"{path}.d/a.yaml": renamed, f"{path}.d/kustomization.yaml": "resources: [a.yaml]"})
+
+
+@pytest.mark.parametrize("name", ["exposure: namespace without mutual TLS", "credential: path of a store"])
+def test_untouched_chart_is_read(repo: Repository, name: str) -> None:
+    rule, base, edit = EXAMPLES[name]
+    repo.write({"chart/Chart.yaml": "apiVersion: v2\nname: platform\nversion: 1.0.0\n"})
+    repo.write({path if path in edit else f"chart/templates/{path}": text for path, text in base.items()})
+    repo.write(BASE | {"application.yaml": application("chart")})
+    repo.commit()
+    repo.write(edit)
+    assert rule in [finding["rule"] for finding in repo.run("diff").json["findings"]]
 
 
 def read(repo: Repository) -> list[Access]:
