@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.status import AgentResult
     from kagent_render.project import Plan, Project
     from kagent_render.review.model import Review
-    from kagent_render.show import AccessReport, read_access
+    from kagent_render.show.report import AccessReport, read_access
 
 
 __version__ = "0.1.0"
@@ -46,7 +46,7 @@ __all__ = [
 ]
 
 _MODULES = {
-    "AccessReport": "show",
+    "AccessReport": "show.report",
     "AgentCase": "pipeline.agent_tests",
     "AgentResult": "pipeline.status",
     "AgentTests": "pipeline.agent_tests",
@@ -63,7 +63,7 @@ _MODULES = {
     "load_revision": "compiler.revision",
     "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",
-    "read_access": "show",
+    "read_access": "show.report",
     "write_file": "pipeline.disk",
 }
 

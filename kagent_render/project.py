@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.revision import Revision
     from kagent_render.pipeline.servers import ToolServer
     from kagent_render.review.model import Review
-    from kagent_render.show import AccessReport
+    from kagent_render.show.report import AccessReport
 
 
 class Project:
@@ -178,7 +178,7 @@ class Project:
         Raises:
             RenderError: An agent is unknown, the configuration is invalid, or the repository cannot be read.
         """
-        from kagent_render.show import report_access  # imported here to keep `check` fast
+        from kagent_render.show.report import report_access  # imported here to keep `check` fast
 
         return report_access(self._run_options(options), agents, progress)
 

@@ -35,7 +35,7 @@ from kagent_render.graph.impact import Way, find_impact, list_chains, match
 from kagent_render.graph.overview import MemberOverview, Overview
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_render.show import Selection
+from kagent_render.show.report import Selection
 
 _WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}
 FORMATS = ("text", "json", *_WRITERS)

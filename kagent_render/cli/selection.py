@@ -18,7 +18,7 @@ from kagent_render.cli.report import print_diagnostics, print_json
 from kagent_render.common.console import ExitCode, use_color
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.pipeline.inventory import select_cluster
-from kagent_render.show import AccessReport, InvalidProjectError, report_access
+from kagent_render.show.report import AccessReport, InvalidProjectError, report_access
 from kagent_render.sources.cluster import Kubectl, read_dump
 
 

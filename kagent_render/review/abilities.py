@@ -60,15 +60,9 @@ def compare_controller_roles(base: Side, head: Side) -> list[Change]:
                     Accounts(access.environment).find((controller.ref.namespace or "", name), Step(""))
                 )
     # A release that is turned off loses its namespace, and so seems to use an unknown account.
-    if _runs_controller(base) and not _runs_controller(head):
+    if base.clusters and not head.clusters:
         return []
     return list(_compare_permissions(*versions))
-
-
-def _runs_controller(side: Side) -> bool:
-    return any(
-        not access.environment.assumed.issuperset(access.installation.controllers) for access in side.access
-    )
 
 
 def _gain(topic: str, name: str, detail: str) -> Change:

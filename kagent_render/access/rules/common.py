@@ -21,7 +21,7 @@ KAGENT_IMAGE: Final = re.compile(r"(ghcr\.io|cr\.kagent\.dev)(/kagent-dev/.*)?|k
 """kagent's own images. Its users trust them already, and their names change between its releases."""
 
 LOGGING: Final = re.compile(
-    r"(?i).*[ _.-]((?<!_)log|rust_log|log[-_.]?(level|format|json)\w*"
+    r"(?i).*[ .]-*log|.*[ _.-](rust_log|log[-_.]?(level|format|json)"
     r"|logging|otel_\w+|tracing|tz|(python)?unbuffered)"
 )
 """Matches the names of the settings for logs and traces."""

@@ -44,8 +44,11 @@ _LOG_VALUE: Final = re.compile(
     r"(?i)(trace|debug|info|warn(ing)?|error|fatal|json|text|console|logfmt|true|false|\d|[\w:,.-]*\*)( |$)"
 )
 
-_READ_ONLY: Final = re.compile(r"(?i)(?!.*(no|disable|skip)[-_]).*read[-_]?only(_mode)?")
-"""Matches the name of the usual switch for a server's write tools."""
+_READ_ONLY: Final = re.compile(
+    r"(?i)(argument -+(enable-)?|(?!argument |.*(no|disable|skip|ignore|bypass|override|allow)[-_]).*)"
+    r"read[-_]?only(_mode)?"
+)
+"""Matches the usual switch for a server's write tools. A variable may have any prefix that is no negation."""
 
 _CLOUD_IDENTITY: Final = re.compile(
     r".*/role-arn|iam\..*|azure\.workload\.identity/.*|vault\.hashicorp\.com/(role|agent-inject-secret.*)"

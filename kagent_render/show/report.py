@@ -37,8 +37,8 @@ from kagent_render.pipeline.inventory import RepositoryView, open_view
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
-from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.model import Unreviewed
+from kagent_render.show.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.sources.links.references import is_agent
 
 
