@@ -92,7 +92,9 @@ def merge_environments(agents: Sequence[_Json]) -> Sequence[_Json]:
     merged: list[_Json] = []
     for name, variants in by_id.items():
         mark = "*" if any(variant["abilities"] != variants[0]["abilities"] for variant in variants) else ""
-        abilities = [entry for variant in variants for entry in variant["abilities"]]
+        abilities = []
+        for variant in variants:
+            abilities += variant["abilities"]
         merged.append({"id": name + mark, "abilities": abilities, "variants": variants})
     differs = any(agent["id"].endswith("*") for agent in merged)
     return agents if differs and len(agents) <= _MAX_ROWS else merged
@@ -168,8 +170,8 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
 def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterator[str]:
     """Yield the lines of the table for a terminal that is `columns` wide."""
     # Headings take two lines, so that the table fits in 80 columns.
-    words = [title.rpartition("-") for title in ("agent", *Ability)]
-    headings = [[first for first, _, _ in words], [last for _, _, last in words]]
+    upper, _, lower = zip(*(title.rpartition("-") for title in ("agent", *Ability)), strict=True)
+    headings = [list(upper), list(lower)]
     rows = _list_rows(agents)
     widths = [max(map(len, column)) for column in zip(*headings, *rows, strict=True)]
     room = max(columns - sum(widths[1:]) - 2 * len(widths), _MIN_NAME_WIDTH)

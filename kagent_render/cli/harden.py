@@ -115,7 +115,7 @@ def command(
         lines += wrap("Nothing was written." if edits or skipped else _NO_FIX)
         if not (edits or agents) and not all(is_selected(found, ()) for _, found in list_agents(base.access)):
             lines += wrap(f"Some agents were skipped: {NAME_THE_AGENT}.")
-    patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
+    patch = "".join("".join(hide_credentials(edit.diff())) for edit in edits)
     if options.format == "json":
         entries = [{key: getattr(fix, key) for key in _JSON_KEYS} for fix in fixes]
         print_document({"version": JSON_VERSION, "fixes": entries, "patch": patch}, [report])

@@ -172,7 +172,7 @@ class AccessReport:
     @cached_property
     def agents(self) -> list[dict[str, Any]]:
         """Each agent's abilities and settings. It has several entries if its environments differ."""
-        return [agent for project in self.projects for agent in project.describe_agents()]
+        return list(chain.from_iterable(project.describe_agents() for project in self.projects))
 
     @cached_property
     def installations(self) -> list[dict[str, Any]]:
@@ -218,7 +218,7 @@ class AccessReport:
     @property
     def diagnostics(self) -> list[Diagnostic]:
         """The diagnostics of all `reports`. An agent with an error may be described only in part."""
-        return [diagnostic for report in self.reports for diagnostic in report.diagnostics]
+        return list(chain.from_iterable(report.diagnostics for report in self.reports))
 
 
 class InvalidProjectError(RenderError):
@@ -330,7 +330,9 @@ def _spellings(owner: Owner) -> tuple[str, ...]:
 
 
 def _unknown_agent_error(name: str, known: Collection[Owner]) -> RenderError:
-    spellings = {text for owner in known for text in _spellings(owner) if text.count("/") == name.count("/")}
+    spellings = set[str]()
+    for owner in known:
+        spellings.update(text for text in _spellings(owner) if text.count("/") == name.count("/"))
     suggestion = suggest_sorted_name(name, sorted(spellings))
     hint = f"did you mean `{suggestion}`?" if suggestion else "run `kagent-render graph --brief` for a list"
     return RenderError(f"no agent is named `{printable(name)}`", hint)

@@ -218,3 +218,19 @@ def test_removing_an_object_passes_only_if_its_kind_cannot_restrict(
 )
 def test_prompt_passes_only_if_the_reviewer_can_read_it(repo: Repository, line: str, status: int) -> None:
     assert review(repo, {}, clerk(systemMessage=f"Be brief.\n{line}")).status == status
+
+
+def test_settings_with_one_value_share_a_phrase(repo: Repository) -> None:
+    size = {"memory": "1Gi"}
+    review(
+        repo, pod(resources={"claims": []}), pod(resources={"claims": [], "limits": size, "requests": size})
+    )
+    assert read_review(repo)[-1].count("1Gi") == 1
+
+
+@pytest.mark.oracle
+def test_objects_that_move_to_another_build_share_a_line(repo: Repository) -> None:
+    review(repo, {}, {"kustomization.yaml": {"resources": ["shared.yaml", "clerk.yaml"]}})
+    assert [line for line in read_review(repo) if "deployed" in line] == [
+        "  ~ deployed by . (before: as a plain file)"
+    ]
