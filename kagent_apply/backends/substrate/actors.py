@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, Final, Protocol
 
 from google.protobuf.descriptor import EnumDescriptor
+from google.protobuf.message import Message
 
 from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
@@ -18,6 +19,7 @@ from kagent_apply.backends.substrate.calls import (
     Call,
     DriverClock,
     RetryBudget,
+    build_call,
     call_once,
     call_with_retry,
     is_safe_name,
@@ -106,28 +108,28 @@ class ActorMessages(Protocol):
     api_name: str
     """The name of the API version in error messages."""
 
-    def get_atespace(self, name: str) -> Call[Any]:
-        """Build a GetAtespace call."""
+    def get_atespace(self, name: str) -> Message:
+        """Build a GetAtespace request."""
         ...
 
-    def create_atespace(self, name: str) -> Call[Any]:
-        """Build a CreateAtespace call."""
+    def create_atespace(self, name: str) -> Message:
+        """Build a CreateAtespace request."""
         ...
 
-    def get_actor(self, name: ActorName) -> Call[Any]:
-        """Build a GetActor call."""
+    def get_actor(self, name: ActorName) -> Message:
+        """Build a GetActor request."""
         ...
 
-    def create_actor(self, name: ActorName, actor_template: str) -> Call[Any]:
-        """Build a CreateActor call for a template in the actor's atespace."""
+    def create_actor(self, name: ActorName, actor_template: str) -> Message:
+        """Build a CreateActor request for a template in the actor's atespace."""
         ...
 
-    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
-        """Build a ResumeActor or SuspendActor call."""
+    def transition_actor(self, goal: Goal, name: ActorName) -> Message:
+        """Build a ResumeActor or SuspendActor request."""
         ...
 
-    def delete_actor(self, name: ActorName, uid: str) -> Call[Any]:
-        """Build a DeleteActor call.
+    def delete_actor(self, name: ActorName, uid: str) -> Message:
+        """Build a DeleteActor request.
 
         `uid` prevents deleting another actor with the same name. API versions without UIDs ignore it.
         """
@@ -141,6 +143,10 @@ class ActorMessages(Protocol):
 def describe_actor(name: ActorName) -> str:
     """Format an actor's name for an error message."""
     return f"the Actor `{name.atespace}/{name.name}`"
+
+
+def _describe_atespace(name: str) -> str:
+    return f"the atespace `{name}`"
 
 
 def validate_actor(actor: Actor, requested: ActorName, api_name: str, *, has_uid: bool) -> Actor:
@@ -197,8 +203,9 @@ class ControlDriver:
         return self._create(name, self._messages.create_actor(name, member.actor_template), deadline)
 
     def _create(
-        self, name: ActorName, call: Call[Any], deadline: RetryBudget, *, from_snapshot: bool = False
+        self, name: ActorName, request: Message, deadline: RetryBudget, *, from_snapshot: bool = False
     ) -> Actor:
+        call = build_call(describe_actor(name), request)
         while isinstance(reply := call_once(self._transport, call, deadline), StatusError):
             if from_snapshot and reply.code == "DATA_LOSS":
                 raise SnapshotUnusableError(
@@ -229,7 +236,7 @@ class ControlDriver:
         deadline = self._begin(timeout)
         while (found := self._get_actor(actor.name, deadline)) and _is_same(actor, found):
             actor = found  # Pin the UID so that a retry cannot delete a replacement.
-            call = self._messages.delete_actor(actor.name, actor.uid)
+            call = build_call(describe_actor(actor.name), self._messages.delete_actor(actor.name, actor.uid))
             reply = call_once(self._transport, call, deadline)
             if not isinstance(reply, StatusError) or reply.code == "NOT_FOUND":
                 return
@@ -263,7 +270,8 @@ class ControlDriver:
         self._version_checked = True
 
     def _has_expected_version(self, deadline: RetryBudget) -> bool:
-        return self._is_implemented(self._messages.get_atespace(PROBE_ATESPACE), deadline)
+        request = self._messages.get_atespace(PROBE_ATESPACE)
+        return self._is_implemented(build_call(_describe_atespace(PROBE_ATESPACE), request), deadline)
 
     def _is_implemented(self, call: Call[Any], deadline: RetryBudget) -> bool:
         reply = call_with_retry(self._transport, call, deadline)
@@ -274,8 +282,13 @@ class ControlDriver:
         return False
 
     def _get_actor(self, name: ActorName, deadline: RetryBudget) -> Actor | None:
-        reply = read_resource(self._transport, self._messages.get_actor(name), deadline)
+        reply = self._get_message(name, deadline)
         return None if reply is None else self._messages.read_actor(reply, name)
+
+    def _get_message(self, name: ActorName, deadline: RetryBudget) -> Any:
+        """Return the whole GetActor response, or None if the actor does not exist."""
+        call = build_call(describe_actor(name), self._messages.get_actor(name))
+        return read_resource(self._transport, call, deadline)
 
     def _require_actor(self, actor: Actor, deadline: RetryBudget) -> Actor:
         """Read the actor again. Raise ActorGoneError if it is missing, replaced or being deleted."""
@@ -283,7 +296,7 @@ class ControlDriver:
 
     def _require_message(self, actor: Actor, deadline: RetryBudget) -> Any:
         """Read the actor with the same checks as `_require_actor`, but return the whole GetActor response."""
-        reply = read_resource(self._transport, self._messages.get_actor(actor.name), deadline)
+        reply = self._get_message(actor.name, deadline)
         found = None if reply is None else self._messages.read_actor(reply, actor.name)
         if found is None or not _is_same(actor, found) or found.state is ActorState.DELETING:
             message = "is being deleted" if found and _is_same(actor, found) else "no longer exists"
@@ -302,7 +315,7 @@ class ControlDriver:
 
     def _ensure_atespace(self, name: str, deadline: RetryBudget) -> None:
         """Create an atespace (Substrate namespace) if missing. An existing one needs no create permission."""
-        call = self._messages.create_atespace(name)
+        call = build_call(_describe_atespace(name), self._messages.create_atespace(name))
         reply = call_with_retry(self._transport, call, deadline)
         if not isinstance(reply, StatusError) or reply.code == "ALREADY_EXISTS":
             return
@@ -310,7 +323,8 @@ class ControlDriver:
             raise to_driver_error(call.method, call.subject, reply)
 
     def _has_atespace(self, name: str, deadline: RetryBudget) -> bool:
-        return read_resource(self._transport, self._messages.get_atespace(name), deadline) is not None
+        call = build_call(_describe_atespace(name), self._messages.get_atespace(name))
+        return read_resource(self._transport, call, deadline) is not None
 
 
 def _is_same(actor: Actor, found: Actor) -> bool:
@@ -352,7 +366,7 @@ class Transition:
         method = next_call(self.goal, actor.state, rejected=self._rejected_in is actor.state)
         if method is None or self._accepted_in is actor.state:
             return self._poll(self._not_reached_error(actor))
-        call = self.messages.transition_actor(method, actor.name)
+        call = build_call(describe_actor(actor.name), self.messages.transition_actor(method, actor.name))
         reply = call_once(self.transport, call, self.deadline)
         if isinstance(reply, StatusError):
             return self._handle_error(reply, method, actor)

@@ -9,11 +9,12 @@ from __future__ import annotations
 import json
 import random
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import Final, Generic, Protocol
+from typing import Any, Final, Generic, Protocol
 
 from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 
 from kagent_apply.backends.channels import CALL_CHECK, ReplyT, StatusError, Transport
 from kagent_apply.model.errors import (
@@ -31,8 +32,6 @@ _MAX_DELAY_SECONDS: Final = 2.0
 _READ_BACK_FRACTION: Final = 0.1
 _MAX_READ_BACK_SECONDS: Final = 1.0
 
-_UNAVAILABLE: Final = "UNAVAILABLE"
-_DEADLINE_EXCEEDED: Final = "DEADLINE_EXCEEDED"
 
 AMBIGUOUS_CODES: Final = frozenset(
     {"UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED", "INTERNAL", "UNKNOWN", "CANCELLED"}
@@ -126,13 +125,20 @@ class Call(Generic[ReplyT]):
     reply: type[ReplyT]
 
 
+def build_call(subject: str, request: Message) -> Call[Any]:
+    """Build the call that sends `request`. Its `.proto` file gives the method and the response type."""
+    (service,) = request.DESCRIPTOR.file.services_by_name.values()
+    method: Any = service.methods_by_name[request.DESCRIPTOR.name.removesuffix("Request")]
+    return Call(method.name, subject, request, GetMessageClass(method.output_type))
+
+
 def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
     """Send a write request to Substrate without retrying, and return its response or error status.
 
     Nothing is sent after the deadline, because another replica may have taken over the operation by then.
     """
     if deadline.is_expired():
-        return StatusError(_DEADLINE_EXCEEDED, "the deadline passed before the request was sent")
+        return StatusError("DEADLINE_EXCEEDED", "the deadline passed before the request was sent")
     return _invoke(transport, call, deadline.mutation_timeout())
 
 
@@ -143,20 +149,22 @@ def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBud
     their timeout would hide the real cause, such as a rejected certificate.
     """
     reply = _invoke(transport, call, deadline.remaining())
-    while isinstance(reply, StatusError) and reply.code == _UNAVAILABLE and deadline.pause():
+    while isinstance(reply, StatusError) and reply.code == "UNAVAILABLE" and deadline.pause():
         retried = _invoke(transport, call, deadline.remaining())
-        if isinstance(retried, StatusError) and retried.code == _DEADLINE_EXCEEDED:
+        if isinstance(retried, StatusError) and retried.code == "DEADLINE_EXCEEDED":
             break
         reply = retried
     return reply
 
 
-def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | None:
-    """Read a resource with retries. Return None on NOT_FOUND and raise DriverError on other errors."""
+def read_resource(
+    transport: Transport, call: Call[ReplyT], deadline: RetryBudget, absent: Collection[str] = ("NOT_FOUND",)
+) -> ReplyT | None:
+    """Read a resource with retries. Return None on a status in `absent`, and raise DriverError on others."""
     reply = call_with_retry(transport, call, deadline)
     if not isinstance(reply, StatusError):
         return reply
-    if reply.code == "NOT_FOUND":
+    if reply.code in absent:
         return None
     raise to_driver_error(call.method, call.subject, reply)
 

@@ -12,8 +12,8 @@ from kagent_apply.backends.substrate.calls import (
     Call,
     RetryBudget,
     call_once,
-    call_with_retry,
     is_safe_name,
+    read_resource,
     to_driver_error,
     unconfirmed_error,
 )
@@ -94,12 +94,7 @@ def delete_tag(transport: Transport, atespace: str, snapshot: Snapshot, deadline
 
 def _get_tag(transport: Transport, ref: api.ObjectRef, deadline: RetryBudget) -> api.Tag | None:
     call = Call("GetTag", _describe(ref), api.GetTagRequest(tag=ref), api.Tag)
-    reply = call_with_retry(transport, call, deadline)
-    if not isinstance(reply, StatusError):
-        return reply
-    if reply.code in {"NOT_FOUND", "UNIMPLEMENTED"}:
-        return None
-    raise to_driver_error(call.method, call.subject, reply)
+    return read_resource(transport, call, deadline, absent={"NOT_FOUND", "UNIMPLEMENTED"})
 
 
 def _is_durable(tag: api.Tag) -> bool:

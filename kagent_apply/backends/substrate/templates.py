@@ -147,19 +147,16 @@ def ensure_template(
             return _is_ready(template, _validate_template(reply, name), name)
         if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
             error = to_driver_error(create.method, create.subject, reply, _env_values(template))
-            raise _explain_preview_gate(template, reply) or error
+            raise _explain_preview_gate(create.subject, reply) or error
         if not deadline.pause():
             raise unconfirmed_error(create.method, create.subject, reply, _env_values(template))
     return _is_ready(template, live, name)
 
 
-def _explain_preview_gate(
-    template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
-) -> DriverDeniedError | None:
+def _explain_preview_gate(subject: str, reply: StatusError) -> DriverDeniedError | None:
     """Build an error that names the Substrate feature gate that a rejected template needs, if any."""
     if reply.code != "INVALID_ARGUMENT" or not re.search("storage_?location: forbidden", reply.text.lower()):
         return None
-    subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))
     return DriverDeniedError(
         f"{subject} sets a snapshot location, but the preview gate `PerTemplateSnapshotLocation` is off",
         "add the gate to the `--preview` flag of Substrate's API server, or set"

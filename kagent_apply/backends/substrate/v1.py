@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from google.protobuf.message import Message
+
 from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.actors import (
@@ -18,9 +20,9 @@ from kagent_apply.backends.substrate.actors import (
 )
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
-    Call,
     DriverClock,
     RetryBudget,
+    build_call,
     call_once,
     read_resource,
     to_driver_error,
@@ -160,7 +162,7 @@ class V1Driver(ControlDriver):
         The actor is read before each call, because RevertActor would also roll back one that runs again.
         """
         request = ateapi_v1_pb2.RevertActorRequest(actor=object_ref(actor.name))
-        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_v1_pb2.RevertActorResponse)
+        call = build_call(describe_actor(actor.name), request)
         reply = None
         while (found := self._require_actor(actor, deadline)).state in _LOST_STATES:
             if isinstance(reply, StatusError) and reply.code not in AMBIGUOUS_CODES:
@@ -184,8 +186,7 @@ class V1Driver(ControlDriver):
         # Substrate replaces the whole Actor, and rejects the write if its version is out of date.
         while (live := self._require_message(actor, deadline)).actor_template.name != member.actor_template:
             live.actor_template.name = member.actor_template
-            request = ateapi_v1_pb2.UpdateActorRequest(actor=live)
-            call = Call("UpdateActor", describe_actor(actor.name), request, ateapi_v1_pb2.Actor)
+            call = build_call(describe_actor(actor.name), ateapi_v1_pb2.UpdateActorRequest(actor=live))
             reply = call_once(self._transport, call, deadline)
             if not isinstance(reply, StatusError):
                 return self._messages.read_actor(reply, actor.name)
@@ -212,8 +213,8 @@ class V1Driver(ControlDriver):
         """Create a suspended actor from a snapshot's tag, or return the existing actor with that name."""
         deadline = self._begin(timeout)
         tag = require_tag(self._transport, name.atespace, source, deadline)
-        call = V1Messages().create_actor(name, member.actor_template, tag)
-        return self._create(name, call, deadline, from_snapshot=True)
+        request = V1Messages().create_actor(name, member.actor_template, tag)
+        return self._create(name, request, deadline, from_snapshot=True)
 
     def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
         """Delete a snapshot's tag if it exists."""
@@ -263,49 +264,41 @@ class V1Messages:
 
     api_name = API_NAME
 
-    def get_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
-        """Build a GetAtespace call."""
-        request = ateapi_v1_pb2.GetAtespaceRequest(atespace=ateapi_v1_pb2.ObjectRef(name=name))
-        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
+    def get_atespace(self, name: str) -> Message:
+        """Build a GetAtespace request."""
+        return ateapi_v1_pb2.GetAtespaceRequest(atespace=ateapi_v1_pb2.ObjectRef(name=name))
 
-    def create_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
-        """Build a CreateAtespace call."""
+    def create_atespace(self, name: str) -> Message:
+        """Build a CreateAtespace request."""
         atespace = ateapi_v1_pb2.Atespace(metadata=ateapi_v1_pb2.ResourceMetadata(name=name))
-        request = ateapi_v1_pb2.CreateAtespaceRequest(atespace=atespace)
-        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
+        return ateapi_v1_pb2.CreateAtespaceRequest(atespace=atespace)
 
-    def get_actor(self, name: ActorName) -> Call[ateapi_v1_pb2.Actor]:
-        """Build a GetActor call."""
-        request = ateapi_v1_pb2.GetActorRequest(actor=object_ref(name))
-        return Call("GetActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+    def get_actor(self, name: ActorName) -> Message:
+        """Build a GetActor request."""
+        return ateapi_v1_pb2.GetActorRequest(actor=object_ref(name))
 
     def create_actor(
         self, name: ActorName, actor_template: str, source_tag: ateapi_v1_pb2.ObjectRef | None = None
-    ) -> Call[ateapi_v1_pb2.Actor]:
-        """Build a CreateActor call for a template in the actor's atespace."""
+    ) -> Message:
+        """Build a CreateActor request for a template in the actor's atespace."""
         actor = ateapi_v1_pb2.Actor(
             metadata=ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
             actor_template=ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
             source_tag=source_tag,
         )
-        request = ateapi_v1_pb2.CreateActorRequest(actor=actor)
-        return Call("CreateActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+        return ateapi_v1_pb2.CreateActorRequest(actor=actor)
 
-    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
-        """Build a ResumeActor or SuspendActor call."""
-        ref, subject = object_ref(name), describe_actor(name)
+    def transition_actor(self, goal: Goal, name: ActorName) -> Message:
+        """Build a ResumeActor or SuspendActor request."""
         if goal is Goal.RUNNING:
-            resume = ateapi_v1_pb2.ResumeActorRequest(actor=ref)
-            return Call(goal.value, subject, resume, ateapi_v1_pb2.ResumeActorResponse)
+            return ateapi_v1_pb2.ResumeActorRequest(actor=object_ref(name))
         options = ateapi_v1_pb2.SuspendOptions(mode=ateapi_v1_pb2.DURABILITY_MODE_SYNCHRONOUS)
-        suspend = ateapi_v1_pb2.SuspendActorRequest(actor=ref, options=options)
-        return Call(goal.value, subject, suspend, ateapi_v1_pb2.SuspendActorResponse)
+        return ateapi_v1_pb2.SuspendActorRequest(actor=object_ref(name), options=options)
 
-    def delete_actor(self, name: ActorName, uid: str) -> Call[ateapi_v1_pb2.Actor]:
-        """Build a DeleteActor call that applies only if the actor still has the UID `uid`."""
+    def delete_actor(self, name: ActorName, uid: str) -> Message:
+        """Build a DeleteActor request that applies only if the actor still has the UID `uid`."""
         options = ateapi_v1_pb2.DeleteOptions(uid=uid)
-        request = ateapi_v1_pb2.DeleteActorRequest(actor=object_ref(name), options=options)
-        return Call("DeleteActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+        return ateapi_v1_pb2.DeleteActorRequest(actor=object_ref(name), options=options)
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
         """Extract the actor from a response and check that it is the requested one."""
@@ -344,9 +337,7 @@ def write_policy(
     """
     current: ateapi_v1_pb2.EgressPolicy | None = None
     while current is None or not _has_rules(current, rules):
-        call = (
-            _create_policy_call(name, rules) if current is None else _update_policy_call(name, rules, current)
-        )
+        call = build_call(describe_actor(name), _policy_request(name, rules, current))
         reply = call_once(transport, call, deadline)
         if not isinstance(reply, StatusError):
             _verify_policy(reply, rules, name)
@@ -357,32 +348,24 @@ def write_policy(
             raise to_driver_error(call.method, call.subject, reply)
         if not deadline.pause():
             raise unconfirmed_error(call.method, call.subject, reply)
-        current = read_resource(transport, _get_policy_call(name), deadline)
+        request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
+        current = read_resource(transport, build_call(describe_actor(name), request), deadline)
 
 
 def _has_rules(current: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate) -> bool:
     return current.rules == rules.rules or rule_set(current.rules) == rule_set(rules.rules)
 
 
-def _create_policy_call(
-    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate
-) -> Call[ateapi_v1_pb2.EgressPolicy]:
+def _policy_request(
+    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate, current: ateapi_v1_pb2.EgressPolicy | None
+) -> Message:
+    """Build a request that creates an egress policy, or updates `current` if it has not changed since."""
     metadata = ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
     policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
-    request = ateapi_v1_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
-    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
-
-
-def _update_policy_call(
-    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate, current: ateapi_v1_pb2.EgressPolicy
-) -> Call[ateapi_v1_pb2.EgressPolicy]:
-    """Build a call that updates an egress policy only if it has not changed since `current` was read."""
-    metadata = ateapi_v1_pb2.ResourceMetadata(
-        atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
-    )
-    policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
-    request = ateapi_v1_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
-    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
+    if current is None:
+        return ateapi_v1_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    policy.metadata.uid, policy.metadata.version = current.metadata.uid, current.metadata.version
+    return ateapi_v1_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
 
 
 def _verify_policy(
@@ -392,11 +375,6 @@ def _verify_policy(
     if not _has_rules(stored, rules):
         message = f"Substrate's egress policy for {describe_actor(name)} differs from the committed one"
         raise DriverRejectedError(message, "check that the render target matches the Substrate release")
-
-
-def _get_policy_call(name: ActorName) -> Call[ateapi_v1_pb2.EgressPolicy]:
-    request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
-    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
 
 
 def rule_set(rules: Iterable[ateapi_v1_pb2.EgressRule]) -> frozenset[bytes]:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any, Final
 
 from google.protobuf.empty_pb2 import Empty
+from google.protobuf.message import Message
 
 from kagent_apply.backends.channels import Transport
 from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.backends.substrate.actors import (
     ControlDriver,
     Goal,
-    describe_actor,
     parse_state,
     validate_actor,
 )
@@ -59,48 +59,39 @@ class V1Alpha1Messages:
 
     api_name = API_NAME
 
-    def get_atespace(self, name: str) -> Call[ateapi_june_pb2.GetAtespaceResponse]:
-        """Build a GetAtespace call."""
-        request = ateapi_june_pb2.GetAtespaceRequest(name=name)
-        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_june_pb2.GetAtespaceResponse)
+    def get_atespace(self, name: str) -> Message:
+        """Build a GetAtespace request."""
+        return ateapi_june_pb2.GetAtespaceRequest(name=name)
 
-    def create_atespace(self, name: str) -> Call[ateapi_june_pb2.CreateAtespaceResponse]:
-        """Build a CreateAtespace call."""
-        request = ateapi_june_pb2.CreateAtespaceRequest(name=name)
-        reply = ateapi_june_pb2.CreateAtespaceResponse
-        return Call("CreateAtespace", f"the atespace `{name}`", request, reply)
+    def create_atespace(self, name: str) -> Message:
+        """Build a CreateAtespace request."""
+        return ateapi_june_pb2.CreateAtespaceRequest(name=name)
 
-    def get_actor(self, name: ActorName) -> Call[ateapi_june_pb2.GetActorResponse]:
-        """Build a GetActor call."""
-        request = ateapi_june_pb2.GetActorRequest(actor_ref=_ref(name))
-        return Call("GetActor", describe_actor(name), request, ateapi_june_pb2.GetActorResponse)
+    def get_actor(self, name: ActorName) -> Message:
+        """Build a GetActor request."""
+        return ateapi_june_pb2.GetActorRequest(actor_ref=_ref(name))
 
-    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_june_pb2.CreateActorResponse]:
-        """Build a CreateActor call. The template's namespace has the same name as the atespace."""
-        request = ateapi_june_pb2.CreateActorRequest(
+    def create_actor(self, name: ActorName, actor_template: str) -> Message:
+        """Build a CreateActor request. The template's namespace has the same name as the atespace."""
+        return ateapi_june_pb2.CreateActorRequest(
             actor_ref=_ref(name),
             actor_template_namespace=name.atespace,
             actor_template_name=actor_template,
         )
-        return Call("CreateActor", describe_actor(name), request, ateapi_june_pb2.CreateActorResponse)
 
-    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
-        """Build a ResumeActor or SuspendActor call."""
-        ref, subject = _ref(name), describe_actor(name)
+    def transition_actor(self, goal: Goal, name: ActorName) -> Message:
+        """Build a ResumeActor or SuspendActor request."""
         if goal is Goal.RUNNING:
-            resume = ateapi_june_pb2.ResumeActorRequest(actor_ref=ref)
-            return Call(goal.value, subject, resume, ateapi_june_pb2.ResumeActorResponse)
-        suspend = ateapi_june_pb2.SuspendActorRequest(actor_ref=ref)
-        return Call(goal.value, subject, suspend, ateapi_june_pb2.SuspendActorResponse)
+            return ateapi_june_pb2.ResumeActorRequest(actor_ref=_ref(name))
+        return ateapi_june_pb2.SuspendActorRequest(actor_ref=_ref(name))
 
     def delete_actor(
         self,
         name: ActorName,
         uid: str,  # noqa: ARG002
-    ) -> Call[ateapi_june_pb2.DeleteActorResponse]:
-        """Build a DeleteActor call. `uid` is ignored, because this API version has no UIDs."""
-        request = ateapi_june_pb2.DeleteActorRequest(actor_ref=_ref(name))
-        return Call("DeleteActor", describe_actor(name), request, ateapi_june_pb2.DeleteActorResponse)
+    ) -> Message:
+        """Build a DeleteActor request. `uid` is ignored, because this API version has no UIDs."""
+        return ateapi_june_pb2.DeleteActorRequest(actor_ref=_ref(name))
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
         """Extract the actor from a response and check that it is the requested one."""
