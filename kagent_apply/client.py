@@ -247,14 +247,11 @@ class Client:
 
         The arguments are those of `stream`.
         """
-        from a2a.types import a2a_pb2
+        from kagent_runtime.protocol import replay_events
 
-        from kagent_runtime.protocol import apply_event
-
-        task = a2a_pb2.Task()
-        for event in self.stream(namespace, instance_id, content, message_id=message_id, task_id=task_id):
-            apply_event(task, event)
-        return task
+        return replay_events(
+            self.stream(namespace, instance_id, content, message_id=message_id, task_id=task_id)
+        )
 
     def stream(
         self,

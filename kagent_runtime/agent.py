@@ -240,7 +240,7 @@ class _Conversation:
                 text = await tool.invoke(call.tool_call_id, arguments, self._progress, binding, decision)
                 outcome = "success"
             except ToolError as error:
-                text = error.message
+                text = str(error)
             except ApprovalRequiredError:
                 return
         self._history.add_result(call, text, outcome)

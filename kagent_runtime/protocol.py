@@ -208,6 +208,14 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
                     old.parts.append(part)
 
 
+def replay_events(events: Iterable[a2a_pb2.StreamResponse]) -> a2a_pb2.Task:
+    """Return the state of a task after all of its `events`."""
+    task = a2a_pb2.Task()
+    for event in events:
+        apply_event(task, event)
+    return task
+
+
 def reply_text(task: a2a_pb2.Task) -> str:
     """Return the text of the agent's reply, which A2A keeps in `task.artifacts`."""
     return "".join(part.text for artifact in task.artifacts for part in artifact.parts)

@@ -97,10 +97,7 @@ class EventLog:
 
     def task(self) -> a2a_pb2.Task:
         """Return the current state of the task."""
-        task = a2a_pb2.Task()
-        for event in self.events:
-            protocol.apply_event(task, event)
-        return task
+        return protocol.replay_events(self.events)
 
     def append(self, event: a2a_pb2.StreamResponse) -> None:
         """Give an event the task's next sequence number, write it to disk and notify waiting clients."""

@@ -41,11 +41,7 @@ _OMISSION: Final = re.compile("([0-9]{1,12})".join(map(re.escape, _MARKER.split(
 
 
 class ToolError(Exception):
-    """A tool call failed. The model receives `message` as the result, and the turn continues."""
-
-    def __init__(self, message: str) -> None:
-        super().__init__(message)
-        self.message = message
+    """A tool call failed. The model receives the error's text as the result, and the turn continues."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +102,7 @@ class AgentTool:
             with span("execute_tool", self.name):
                 result = shorten(redact(await self.call(arguments)), MAX_RESULT_LENGTH)
         except (ToolError, TurnError) as error:
-            message = shorten(redact(error.message), MAX_RESULT_LENGTH)
+            message = shorten(redact(str(error)), MAX_RESULT_LENGTH)
             progress.turn.report(replace(activity, phase="failed", detail=message))
             raise ToolError(message) from None
         progress.turn.report(replace(activity, phase="completed", detail=result))

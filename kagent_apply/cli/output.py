@@ -53,32 +53,24 @@ def format_instances(
     notes: Mapping[str, str] | None = None,
 ) -> str:
     """Format a table of instances, optionally with CREATOR and NAMESPACE columns. `notes` is keyed by ID."""
-    headers = ["ID", "HARNESS", "AGENT", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
-    if notes:
-        headers.append("NOTE")
-    if namespaces:
-        headers.insert(0, "NAMESPACE")
+    is_shown = {"NAMESPACE": namespaces, "CREATOR": creators, "NOTE": bool(notes)}
+    columns = ("NAMESPACE", "ID", "HARNESS", "AGENT", "REVISION", "STATE", "CREATOR", "AGE", "NOTE")
+    headers = [header for header in columns if is_shown.get(header, True)]
     rows = []
     for instance in instances:
-        row = _instance_row(instance, now, creators=creators)
-        if notes:
-            row.append(Cell(notes.get(instance.id, ""), "yellow"))
-        if namespaces:
-            row.insert(0, Cell(instance.namespace))
-        rows.append(row)
+        cells = {
+            "NAMESPACE": Cell(instance.namespace),
+            "ID": Cell(instance.id),
+            "HARNESS": Cell(instance.harness.name),
+            "AGENT": Cell(instance.agent_template.name),
+            "REVISION": Cell(shorten_revision(instance.prepared_revision), "dim"),
+            "STATE": _state_cell(instance),
+            "CREATOR": Cell(instance.creator),
+            "AGE": Cell(format_age(instance.created_at, now)),
+            "NOTE": Cell((notes or {}).get(instance.id, ""), "yellow"),
+        }
+        rows.append([cells[header] for header in headers])
     return format_table(headers, rows, screen, ("HARNESS", "REVISION", "AGE"))
-
-
-def _instance_row(instance: api.AgentInstance, now: datetime, *, creators: bool) -> list[Cell]:
-    return [
-        Cell(instance.id),
-        Cell(instance.harness.name),
-        Cell(instance.agent_template.name),
-        Cell(shorten_revision(instance.prepared_revision), "dim"),
-        _state_cell(instance),
-        *([Cell(instance.creator)] if creators else []),
-        Cell(format_age(instance.created_at, now)),
-    ]
 
 
 def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) -> str:

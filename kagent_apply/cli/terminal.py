@@ -88,8 +88,9 @@ class Terminal:
                 break
             if not text.strip():
                 continue
+            is_turn = text.strip() == "/retry" or not is_command(text)
             try:
-                if text.strip() == "/retry" or not is_command(text):
+                if is_turn:
                     if (
                         not is_command(text)
                         and self.development
@@ -100,10 +101,12 @@ class Terminal:
                         )
                     task = self._retry() if is_command(text) else self._exchange(text.rstrip("\r\n"))
                     succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
-                elif not self._run_command(commands, text) and not interactive:
-                    return False
+                else:
+                    self._switch_to(commands.run(text, self.instance_id))
             except (ApplyError, RenderError) as error:
                 print_error(error.message, error.hint)
+                if not is_turn and not interactive:
+                    return False
                 succeeded = False
             except KeyboardInterrupt:
                 if not interactive:
@@ -111,15 +114,6 @@ class Terminal:
         if task.status.state in WAITING_STATES and not interactive:
             return self._report_outcome(task)
         return interactive or succeeded
-
-    def _run_command(self, commands: ChatCommands, line: str) -> bool:
-        """Run a command such as `/fork`, and return whether it succeeded."""
-        try:
-            self._switch_to(commands.run(line, self.instance_id))
-        except (ApplyError, RenderError) as error:
-            print_error(error.message, error.hint)
-            return False
-        return True
 
     def _switch_to(self, instance_id: str) -> None:
         if instance_id != self.instance_id:

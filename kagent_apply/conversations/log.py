@@ -20,7 +20,7 @@ from kagent_apply.conversations import errors
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import LeaseRequest, StoreFullError
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
-from kagent_runtime.protocol import NUMBER_KEY, apply_event, is_final
+from kagent_runtime.protocol import NUMBER_KEY, is_final, replay_events
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8
@@ -280,9 +280,7 @@ def status_of(event: StreamResponse) -> Status:
 
 def build_task(events: Sequence[bytes]) -> Task:
     """Rebuild a Task by replaying its serialized events, and record the event count in its metadata."""
-    task = Task()
-    for event in _merge_text(map(StreamResponse.FromString, events)):
-        apply_event(task, event)
+    task = replay_events(_merge_text(map(StreamResponse.FromString, events)))
     task.metadata[NUMBER_KEY] = len(events)
     return task
 

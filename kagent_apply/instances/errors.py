@@ -161,10 +161,8 @@ def internal_error() -> OperationError:
 
 def _failure_hint(failure: Failure, instance: str) -> str:
     recreate = f"delete the instance `{instance}` and create another with a new `request_id`"
-    if failure.reason is FailureReason.SNAPSHOT_UNUSABLE:
-        return f"delete the failed fork `{instance}`, and fork another checkpoint"
-    if failure.reason is FailureReason.ACTOR_MISMATCH:
-        return f"find out who created the Actor, then {recreate}"
-    if failure.reason is FailureReason.ACTOR_CRASHED:
-        return f"check the server or Substrate logs for the cause, then {recreate}"
-    return recreate
+    return {
+        FailureReason.SNAPSHOT_UNUSABLE: f"delete the failed fork `{instance}`, and fork another checkpoint",
+        FailureReason.ACTOR_MISMATCH: f"find out who created the Actor, then {recreate}",
+        FailureReason.ACTOR_CRASHED: f"check the server or Substrate logs for the cause, then {recreate}",
+    }.get(failure.reason, recreate)

@@ -127,7 +127,7 @@ def list_tools(
         found, invalid = run_on_loop(list_definitions(server.name, params, sse=sse))
     except ToolError as error:
         advice = None if replacement else suggest_replacement(server)
-        reason = redact_secrets(error.message, [*headers.values(), *hidden])
+        reason = redact_secrets(str(error), [*headers.values(), *hidden])
         raise ConfigError(
             printable(f"{reason} (MCP_SERVER_FAILED)"), advice or "check the MCP server and its URL"
         ) from None

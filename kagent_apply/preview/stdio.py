@@ -26,7 +26,7 @@ from kagent_apply.backends.backend import Endpoint
 from kagent_apply.backends.local.processes import StdioProcess
 from kagent_apply.errors import ConfigError
 from kagent_apply.loop import run_on_loop
-from kagent_apply.server.http_listener import HttpListener
+from kagent_apply.server.http_listener import serve_http
 from kagent_render import __version__
 from kagent_render.common.diagnostics.text import printable
 
@@ -60,11 +60,8 @@ def serve_command(name: str, command: Sequence[str], environment: Mapping[str, s
         relay = _Relay(name, command, environment, log)
         stack.callback(lambda: run_on_loop(relay.close()))
         run_on_loop(relay.ensure_running())
-        listener = HttpListener("127.0.0.1:0", "--mcp", None)
-        stack.callback(listener.close)
-        run_on_loop(listener.start(relay))
-        stack.callback(lambda: run_on_loop(listener.stop()))
-        yield Endpoint(f"{listener.url}/{name}", {"authorization": relay.authorization})
+        url = stack.enter_context(serve_http(relay, "127.0.0.1:0", "--mcp"))
+        yield Endpoint(f"{url}/{name}", {"authorization": relay.authorization})
 
 
 class _Relay:

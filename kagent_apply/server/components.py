@@ -38,7 +38,7 @@ from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.auth.access import open_access_control
 from kagent_apply.server.auth.audit import AuditLog, RpcRecord
 from kagent_apply.server.auth.files import InvalidFileError
-from kagent_apply.server.http_listener import HttpListener
+from kagent_apply.server.http_listener import HttpListener, serve_http
 from kagent_apply.server.rpc import Dependencies
 from kagent_apply.server.settings import SettingsError
 from kagent_apply.server.telemetry.events import EventReporter
@@ -195,10 +195,8 @@ def _build_components(
         cluster_checks = [ReadinessCheck("controller", controller.problem, required=False)]
     if settings.metrics_listen:
         checks = readiness_checks(store, driver, index, operations, *cluster_checks)
-        probes = HttpListener(settings.metrics_listen, "--metrics-listen", None)
-        stack.callback(probes.close)
-        run_on_loop(probes.start(probe_app(metrics.registry, checks)))
-        stack.callback(lambda: run_on_loop(probes.stop()))
+        probes = probe_app(metrics.registry, checks)
+        stack.enter_context(serve_http(probes, settings.metrics_listen, "--metrics-listen"))
     stack.callback(index.stop)
 
     async def stop_gateway() -> None:

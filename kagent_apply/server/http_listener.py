@@ -6,7 +6,8 @@ import asyncio
 import resource
 import socket
 import ssl
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
 from typing import Any, Final
 
 import uvicorn
@@ -15,6 +16,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError, ConfigError
+from kagent_apply.loop import run_on_loop
 from kagent_apply.server.tls import ServerTls
 
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
@@ -166,6 +168,17 @@ class HttpListener:
     def close(self) -> None:
         """Close the listening socket, which frees the port."""
         self._socket.close()
+
+
+@contextmanager
+def serve_http(app: ASGIApp, listen: str, flag: str) -> Iterator[str]:
+    """Serve `app` without TLS while the block runs, and yield its base URL. Do not call on the event loop."""
+    with closing(HttpListener(listen, flag, None)) as listener:
+        run_on_loop(listener.start(app))
+        try:
+            yield listener.url
+        finally:
+            run_on_loop(listener.stop())
 
 
 class _Protocol(H11Protocol):

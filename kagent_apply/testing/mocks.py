@@ -6,7 +6,7 @@ import json
 import secrets
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Any
 
@@ -15,8 +15,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from kagent_apply.backends.backend import Endpoint
-from kagent_apply.loop import run_on_loop
-from kagent_apply.server.http_listener import HttpListener
+from kagent_apply.server.http_listener import serve_http
 from kagent_render import __version__
 from kagent_render.manifests.agent_tests import Mock
 from kagent_render.manifests.toolpins import ToolPin
@@ -43,13 +42,9 @@ class MockServers:
     @contextmanager
     def serve(self) -> Iterator[dict[str, Endpoint]]:
         """Listen on a loopback port, and yield the endpoint of each server."""
-        with closing(HttpListener("127.0.0.1:0", "test", None)) as listener:
-            run_on_loop(listener.start(self))
-            try:
-                headers = {"authorization": self._authorization}
-                yield {name: Endpoint(f"{listener.url}/{name}/mock", headers) for name in self.pins}
-            finally:
-                run_on_loop(listener.stop())
+        with serve_http(self, "127.0.0.1:0", "test") as url:
+            headers = {"authorization": self._authorization}
+            yield {name: Endpoint(f"{url}/{name}/mock", headers) for name in self.pins}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""

@@ -66,10 +66,6 @@ _MAX_APPROVAL_ROUNDS: Final = 20
 _AWS_KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_BEARER_TOKEN")
 
 
-class NoVerdictError(ApplyError):
-    """A case neither passed nor failed, for example because the provider is down."""
-
-
 @dataclass(slots=True)
 class Outcome:
     """The runs of one test case. If the case neither passed nor failed, `error` says why."""
@@ -214,13 +210,13 @@ class AgentRunner:
                 failures += run_on_loop(evaluate(case.spec, evaluators, turns, seconds, total))
             except TurnError as error:
                 message = remove_secrets(f"the judge failed: {error.message}", self._secrets)
-                raise NoVerdictError(f"{message} ({error.failure.reason})", error.hint) from None
+                raise ApplyError(f"{message} ({error.failure.reason})", error.hint) from None
             except AgentRunError:
                 hint = "give `LLMJudge` a `model` that can call tools, or use another evaluator"
-                raise NoVerdictError("the judge did not give a verdict", hint) from None
+                raise ApplyError("the judge did not give a verdict", hint) from None
             except (TypeError, ValueError) as error:  # Its text could quote a rejected key.
                 hint = "check the judge's model and the arguments of the evaluators"
-                raise NoVerdictError(f"an evaluator failed with {type(error).__name__}", hint) from None
+                raise ApplyError(f"an evaluator failed with {type(error).__name__}", hint) from None
         transcript = Transcript(
             digest=case.digest,
             model=self._model or ", ".join(self._models),
@@ -258,7 +254,7 @@ class AgentRunner:
                 evaluator, model=self._create_judge(str(evaluator.model or "")), include_input=True
             )
         except TurnError as error:
-            raise NoVerdictError(error.message, error.hint) from None
+            raise ApplyError(error.message, error.hint) from None
 
     def _create_judge(self, name: str) -> Model:
         """Create an LLM judge with the agent's provider and keys. `name` overrides the agent's model."""
@@ -309,10 +305,10 @@ class _RetryingModel(WrapperModel):
 
 
 def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:
-    """Raise NoVerdictError if the agent or a sub-agent failed for a reason other than its behavior."""
+    """Raise ApplyError if the agent or a sub-agent failed for a reason other than its behavior."""
     for turn in turns:
         if (failure := turn["failure"]) and failure["reason"] not in _AGENT_FAULTS:
-            raise NoVerdictError(f"{failure['message']} ({failure['reason']})", failure["hint"])
+            raise ApplyError(f"{failure['message']} ({failure['reason']})", failure["hint"])
         for call in turn["calls"]:
             if "turn" in call:
                 _require_verdict([call["turn"]])
@@ -321,4 +317,4 @@ def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:
                 and call["status"] == "failed"
                 and call["arguments"]["task"]
             ):
-                raise NoVerdictError(f"the sub-agent `{call['name']}` failed: {call['result']}")
+                raise ApplyError(f"the sub-agent `{call['name']}` failed: {call['result']}")

@@ -300,7 +300,7 @@ class Supervisor:
 
     def __init__(self, link: socket.socket) -> None:
         self._link = link
-        self._buffer = bytearray()
+        self._buffer = b""
         self._sockets: deque[int] = deque()
         self._running: dict[str, ChildProcess] = {}
         self._is_closing = False
@@ -326,10 +326,8 @@ class Supervisor:
         self._sockets += sockets
         if not data:
             self._close()
-        self._buffer += data
-        while (end := self._buffer.find(b"\n")) >= 0:
-            line = bytes(self._buffer[:end])
-            del self._buffer[: end + 1]
+        *lines, self._buffer = (self._buffer + data).split(b"\n")
+        for line in lines:
             self._handle_request(json.loads(line))
 
     def _handle_request(self, request: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar, cast
 from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
-from kagent_apply.backends.channels import StatusError, Transport
+from kagent_apply.backends.channels import ReplyT, StatusError, Transport
 from kagent_apply.background import FailureLog
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_apply.server.telemetry.tracing import continue_trace, mark_failed, start_span
@@ -27,8 +27,6 @@ _SERVER_ERROR_CODES: Final = frozenset(
 """Statuses that mark a server span as failed, per OpenTelemetry's semantic conventions for gRPC."""
 
 Headers = Sequence[tuple[str, str | bytes]]
-
-ReplyT = TypeVar("ReplyT", bound=Message)
 
 T = TypeVar("T")
 

@@ -71,21 +71,11 @@ class Metrics:
         self._gauge("build_info", "Always 1, labeled with the server version.", "version").labels(
             version
         ).set(1)
-        self._declare_calls()
-        self._declare_operations()
-        self._tasks = self._counter("tasks", "Tasks that have ended.", "state", "reason")
-        labels = "namespace", "agent_template", "model", "type"
-        self._tokens = self._counter("tokens", "Model tokens of the tasks that have ended.", *labels)
-        labels_of_drift = "namespace", "agent_template", "server"
-        self._drift = self._counter(
-            "tool_drift", "Tasks whose MCP server differed from its pin.", *labels_of_drift
-        )
-        self._reported: set[str] = set()
 
-    def _declare_calls(self) -> None:
-        method = ("service", "method")
-        self._rpcs = self._counter("rpcs", "Completed RPCs, by gRPC status.", *method, "code")
-        self._rpc_seconds = self._histogram("rpc_seconds", "How long RPCs took.", _LONG_BUCKETS, *method)
+        self._rpcs = self._counter("rpcs", "Completed RPCs, by gRPC status.", "service", "method", "code")
+        self._rpc_seconds = self._histogram(
+            "rpc_seconds", "How long RPCs took.", _LONG_BUCKETS, "service", "method"
+        )
         self._in_flight = self._gauge("rpcs_in_flight", "RPCs in progress.")
         self._substrate_calls = self._counter(
             "compute_calls", "Calls to Substrate, by gRPC status.", "method", "code"
@@ -101,22 +91,34 @@ class Metrics:
         )
         self._store_errors = self._counter("store_errors", "Calls to the store that failed.", "call")
 
-    def _declare_operations(self) -> None:
-        kind = "operation"
-        self._operations = self._counter("operations", "Operation attempts, by outcome.", kind, "outcome")
+        self._operations = self._counter(
+            "operations", "Operation attempts, by outcome.", "operation", "outcome"
+        )
         self._operation_seconds = self._histogram(
-            "operation_seconds", "How long operations took.", _LONG_BUCKETS, kind
+            "operation_seconds", "How long operations took.", _LONG_BUCKETS, "operation"
         )
         self._step_seconds = self._histogram(
-            "operation_step_seconds", "How long steps took.", _LONG_BUCKETS, kind, "step"
+            "operation_step_seconds", "How long steps took.", _LONG_BUCKETS, "operation", "step"
         )
-        self._steps_ended = self._counter("operation_steps", "Completed steps.", kind, "step", "outcome")
+        self._steps_ended = self._counter(
+            "operation_steps", "Completed steps.", "operation", "step", "outcome"
+        )
         self._takeovers = self._counter("leases_taken_over", "Operations taken over from another process.")
         self._cluster = self._counter("cluster_events", "Controller events, by kind.", "kind")
         self.ref_read_at = self._gauge(
             "ref_read_timestamp_seconds",
             "Unix time of the last successful Git poll, or 0 if there was none.",
         )
+
+        self._tasks = self._counter("tasks", "Tasks that have ended.", "state", "reason")
+        agent = "namespace", "agent_template"
+        self._tokens = self._counter(
+            "tokens", "Model tokens of the tasks that have ended.", *agent, "model", "type"
+        )
+        self._drift = self._counter(
+            "tool_drift", "Tasks whose MCP server differed from its pin.", *agent, "server"
+        )
+        self._reported: set[str] = set()
 
     def record_rpc_start(self) -> None:
         """Count an RPC as in flight."""
