@@ -15,8 +15,8 @@ from kagent_render.compiler.adapters.base import (
     ModelVariable,
 )
 from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
+from kagent_render.compiler.egress import egress_uses
 from kagent_render.compiler.env import EnvVar, Provenance, deduplicate
-from kagent_render.compiler.origins import artifact_origin, url_origin
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.requirements import derive_requirements
 from kagent_render.compiler.resolve import ResolvedTemplate
@@ -110,24 +110,9 @@ def _configure_agent(
 
 
 def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
-    if bundle.calls_controller:
-        yield from filter(None, map(url_origin, policy.controller_urls))
+    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    yield from (use.origin for use in egress_uses(bundle, adapter, policy))
     yield from (origin for origin, _ in bundle.public_model_origins())
-    for provider in bundle.providers:
-        yield from get_adapter(bundle.harness.variant, stock=bundle.stock).origins(provider)
-    for egress_policy in bundle.egress_policies:
-        yield from (destination.origin for destination in egress_policy.destinations)
-    for member in bundle.agent.members():
-        for tool in member.tools:
-            if isinstance(tool, DedicatedTool):
-                yield from filter(None, (url_origin(policy.tools_url),))
-            elif tool.server.origin:
-                yield tool.server.origin
-        for skill in bundle.fetched_skills(member):
-            origin = artifact_origin(
-                skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
-            )
-            yield from filter(None, (origin,))
 
 
 def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:

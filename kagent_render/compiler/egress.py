@@ -40,9 +40,14 @@ class EgressUse:
     Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
     """
 
-    destination: Destination
+    origin: str
     field: Provenance | None
     host_field: Provenance | None
+
+    @property
+    def destination(self) -> Destination:
+        """The origin's scheme, normalized host name and port."""
+        return parse_destination(self.origin)
 
     @property
     def caller(self) -> str:
@@ -79,7 +84,7 @@ def policy_uses(bundle: Bundle) -> Iterator[EgressUse]:
     for egress_policy in bundle.egress_policies:
         for index, destination in enumerate(egress_policy.destinations):
             field = Provenance(egress_policy.document, ("spec", "destinations", index, "origin"))
-            yield EgressUse(parse_destination(destination.origin), field, field)
+            yield EgressUse(destination.origin, field, field)
 
 
 def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
@@ -92,7 +97,7 @@ def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
         is_token_url = origin == token != endpoint
         path: FieldPath = ("spec", "sapAICore", "authUrl") if is_token_url else endpoint_field(provider)
         field = Provenance(provider.model.document, path)
-        yield EgressUse(parse_destination(origin), field, field)
+        yield EgressUse(origin, field, field)
 
 
 def server_uses(server: McpServer) -> Iterator[EgressUse]:
@@ -133,7 +138,7 @@ def _url_uses(
 ) -> Iterator[EgressUse]:
     origin = url_origin(url or "")
     if origin is not None:
-        yield EgressUse(parse_destination(origin), field, host_field)
+        yield EgressUse(origin, field, host_field)
 
 
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:

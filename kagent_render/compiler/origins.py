@@ -79,6 +79,7 @@ class Destination:
         return f"{self.scheme}://{host}:{self.port}"
 
 
+@functools.lru_cache(maxsize=1024)
 def parse_destination(origin: str) -> Destination:
     """Parse an origin of the form `scheme://host:port`."""
     scheme, _, rest = origin.partition("://")
