@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import queue
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -17,6 +18,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import format_size
 from kagent_render.common.net import FetchContext
+from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import ArtifactSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package
@@ -24,7 +26,6 @@ from kagent_render.manifests.source_identity import abbreviate_hashes, format_or
 
 Outcome = Package | ArtifactError
 T = TypeVar("T")
-_TaskResult = tuple[int, T | None, BaseException | None]
 
 _PATH_SPECIFIC_REASONS: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
 _SHOW_SOURCE_THRESHOLD: Final = 3
@@ -138,9 +139,7 @@ def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None
 
 
 def _download_all(sources: Sequence[ArtifactSource], options: FetchOptions) -> dict[ArtifactSource, Outcome]:
-    by_origin: dict[Origin, list[ArtifactSource]] = {}
-    for source in sources:
-        by_origin.setdefault(source.origin, []).append(source)
+    by_origin = group_by(sources, lambda source: source.origin)
     progress = FetchProgress(len(by_origin), options.on_progress)
     work = [
         partial(_download_origin, origin, group, options, progress) for origin, group in by_origin.items()
@@ -256,45 +255,33 @@ def run_parallel(tasks: Sequence[Callable[[], T]], workers: int) -> list[T]:
     The first exception is re-raised. This uses daemon threads because ThreadPoolExecutor would make Ctrl-C
     wait for running downloads.
     """
-    waiting: queue.SimpleQueue[int] = queue.SimpleQueue()
-    done: queue.SimpleQueue[_TaskResult[T]] = queue.SimpleQueue()
-    stop = threading.Event()
-    for index in range(len(tasks)):
-        waiting.put(index)
+    waiting = deque(enumerate(tasks))
+    results: dict[int, T] = {}
+    # Has one entry for each finished task: its error, or None.
+    finished: queue.SimpleQueue[BaseException | None] = queue.SimpleQueue()
 
     def work() -> None:
-        while not stop.is_set():
+        while True:
             try:
-                index = waiting.get_nowait()
-            except queue.Empty:
+                index, task = waiting.popleft()
+            except IndexError:
                 return
             try:
-                done.put((index, tasks[index](), None))
+                results[index] = task()
+                finished.put(None)
             except BaseException as error:
-                done.put((index, None, error))
+                finished.put(error)
 
     for _ in range(max(1, min(workers, len(tasks)))):
         threading.Thread(target=work, daemon=True).start()
     try:
-        return _collect_results(done, len(tasks))
+        while len(results) < len(tasks):
+            try:
+                failure = finished.get(timeout=_POLL_SECONDS)  # Wake up, so that Ctrl-C is never missed.
+            except queue.Empty:
+                continue
+            if failure is not None:
+                raise failure
     finally:
-        stop.set()
-
-
-def _collect_results(done: queue.SimpleQueue[_TaskResult[T]], count: int) -> list[T]:
-    results: dict[int, T] = {}
-    for _ in range(count):
-        index, result, error = _next_result(done)
-        if error is not None:
-            raise error
-        results[index] = result  # type: ignore[assignment]
-    return [results[index] for index in range(count)]
-
-
-def _next_result(done: queue.SimpleQueue[_TaskResult[T]]) -> _TaskResult[T]:
-    """Wait for the next result from a worker thread, waking up regularly so that Ctrl-C is never missed."""
-    while True:
-        try:
-            return done.get(timeout=_POLL_SECONDS)
-        except queue.Empty:
-            continue
+        waiting.clear()
+    return [results[index] for index in range(len(tasks))]

@@ -125,7 +125,7 @@ def _checkout(entries: Mapping[str, TreeEntry], objects: Objects, limits: SizeLi
         else:
             data = objects.read(entry.id, "blob")[1]
             meter.count_content(len(data))
-            tree.add_file(path, PackageFile(data, bool(entry.mode & stat.S_IXUSR)))
+            tree.add(path, PackageFile(data, bool(entry.mode & stat.S_IXUSR)))
     return tree.to_package()
 
 
@@ -202,14 +202,11 @@ class _TreeWalker:
     def _lookup(self, parts: _PathParts) -> TreeEntry | None:
         """Return the tree entry at the path whose segments are `parts`, without following links."""
         self._count(len(parts) + 1)
-        entry = None
-        name = self._root
-        for depth, segment in enumerate(parts):
-            if depth and (entry is None or not entry.is_directory):
+        entry: TreeEntry | None = TreeEntry(stat.S_IFDIR, self._root)
+        for segment in parts:
+            if entry is None or not entry.is_directory:
                 return None
-            entry = self._read_tree(name).get(segment)
-            if entry is not None:
-                name = entry.id
+            entry = self._read_tree(entry.id).get(segment)
         return entry
 
     def _read_tree(self, tree: str) -> Mapping[str, TreeEntry]:

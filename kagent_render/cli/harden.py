@@ -115,7 +115,7 @@ def command(
         lines += wrap("Nothing was written." if edits or skipped else _NO_FIX)
         if not (edits or agents) and not all(is_selected(found, ()) for _, found in list_agents(base.access)):
             lines += wrap(f"Some agents were skipped: {NAME_THE_AGENT}.")
-    patch = "".join(line for edit in edits for line in hide_credentials(edit.diff()))
+    patch = "".join(_format_patch(edits))
     if options.format == "json":
         entries = [{key: getattr(fix, key) for key in _JSON_KEYS} for fix in fixes]
         print_document({"version": JSON_VERSION, "fixes": entries, "patch": patch}, [report])
@@ -158,6 +158,11 @@ def _try_fixes(base: Version, names: Sequence[str], request: Request) -> tuple[V
             fixes.append(try_fix(head, name, request))
             head = fixes[-1].result or head
     return head, fixes
+
+
+def _format_patch(edits: Sequence[FileEdit]) -> Iterator[str]:
+    for edit in edits:
+        yield from hide_credentials(edit.diff())
 
 
 def _format_fix(fix: Fix, style: Style, verbose: bool) -> Iterator[str]:

@@ -17,6 +17,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
+from kagent_render.common.values import group_by
 from kagent_render.manifests.credentials import hide_credentials
 from kagent_render.manifests.external import is_external
 from kagent_render.migrate.losses import is_shell_warning
@@ -99,20 +100,17 @@ def command(
 
 
 def _print_problems(migration: Migration, options: CliOptions) -> None:
-    roots = {problem.root.directory: problem.root for problem in migration.problems}
-    for directory, root in roots.items():
-        diagnostics = [
-            problem.diagnostic for problem in migration.problems if problem.root.directory == directory
-        ]
+    by_project = group_by(migration.problems, lambda problem: problem.root.directory)
+    for problems in by_project.values():
         # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
         unique = {}
-        for diagnostic in diagnostics:
+        for diagnostic in (problem.diagnostic for problem in problems):
             is_shared = (diagnostic.is_error and diagnostic.object) or is_shell_warning(diagnostic)
             unique[diagnostic.message, None if is_shared else (diagnostic.source, diagnostic.field)] = (
                 diagnostic
             )
-        report = ProjectReport(root, list(unique.values()))
-        print_project_heading(report, options, named=len(roots) > 1)
+        report = ProjectReport(problems[-1].root, list(unique.values()))
+        print_project_heading(report, options, named=len(by_project) > 1)
         print_diagnostics(report, options)
 
 

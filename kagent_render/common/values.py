@@ -1,4 +1,4 @@
-"""A decorator for read-only dataclasses that keeps startup fast.
+"""Helpers for values: grouping, and a decorator for read-only dataclasses that keeps startup fast.
 
 `@dataclass(frozen=True)` compiles six methods for each class on every start, and Python does not cache their
 bytecode. `check` loads over 200 dataclasses, and compiling their methods took a sixth of its run time.
@@ -6,11 +6,22 @@ bytecode. `check` loads over 200 dataclasses, and compiling their methods took a
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Any, TypeVar, dataclass_transform
 
 T = TypeVar("T")
+Key = TypeVar("Key")
+
+
+def group_by(items: Iterable[T], key: Callable[[T], Key]) -> defaultdict[Key, list[T]]:
+    """Group items by key, keeping their order. Unlike `itertools.groupby`, this needs no sorted input."""
+    groups: defaultdict[Key, list[T]] = defaultdict(list)
+    for item in items:
+        groups[key(item)].append(item)
+    return groups
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import join_words
+from kagent_render.common.values import group_by
 from kagent_render.compiler.adapters.base import Adapter
 from kagent_render.compiler.bundle import (
     AgentConfiguration,
@@ -190,10 +190,7 @@ def check_requirements(
 
 
 def _group_by_field(requirements: Iterable[Requirement]) -> list[list[Requirement]]:
-    groups: defaultdict[Provenance, list[Requirement]] = defaultdict(list)
-    for requirement in requirements:
-        groups[requirement.provenance].append(requirement)
-    return list(groups.values())
+    return list(group_by(requirements, lambda requirement: requirement.provenance).values())
 
 
 def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:

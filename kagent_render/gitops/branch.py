@@ -120,11 +120,9 @@ def translate_git_errors() -> Iterator[None]:
     except GitCommandError as error:
         git_output = "".join(f"\n  git: {line}" for line in error.lines)
         raise RenderError(printable(error.message) + git_output, error.hint) from None
-    except (BranchError, OutputError) as error:
+    except (BranchError, OutputError, RepositoryError) as error:
         hint = printable(error.hint) if error.hint is not None else None
         raise RenderError(printable(str(error)), hint) from None
-    except RepositoryError as error:
-        raise RenderError(printable(str(error))) from None
 
 
 class BranchError(RenderError):
@@ -243,10 +241,8 @@ def write_commit(git: GitRunner, tree: str, parent: str | None, message: str) ->
     options = [*(("-p", parent) if parent is not None else ()), *(("-S",) if signing else ())]
     encoding = ("-c", "i18n.commitEncoding=UTF-8")
     text = message.encode(errors="replace")
-    result = git.run(*encoding, "commit-tree", tree, *options, "-F", "-", stdin=text, accept=None)
-    if result.status:
-        raise GitCommandError("cannot create the commit", result.stderr)
-    return result.text
+    arguments = (*encoding, "commit-tree", tree, *options, "-F", "-")
+    return git.run(*arguments, stdin=text, failure="cannot create the commit").text
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,12 +270,8 @@ class RemoteBranch:
 
     def _ls_remote(self) -> str | None:
         git, reference = self.local.git, self.local.reference
-        result = git.run("ls-remote", "--", self.remote, reference, accept=None)
-        if result.status:
-            raise GitCommandError(
-                f"cannot look up `{self.local.name}` on `{self.display_name}`", result.stderr
-            )
-        for line in result.text.splitlines():
+        failure = f"cannot look up `{self.local.name}` on `{self.display_name}`"
+        for line in git.run("ls-remote", "--", self.remote, reference, failure=failure).text.splitlines():
             identifier, _, name = line.partition("\t")
             if name == reference and is_object_id(identifier):
                 return identifier
@@ -290,14 +282,11 @@ class RemoteBranch:
         git = self.local.git
         shallow = git.run("rev-parse", "--is-shallow-repository").text == "true"
         depth = ("--depth=1",) if shallow and self.local.tip() is None else ()
-        fetched = git.run(
+        git.run(
             "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", *depth,
-            "--", self.remote, self.local.reference, accept=None,
+            "--", self.remote, self.local.reference,
+            failure=f"cannot fetch `{self.local.name}` from `{self.display_name}`",
         )  # fmt: skip
-        if fetched.status:
-            raise GitCommandError(
-                f"cannot fetch `{self.local.name}` from `{self.display_name}`", fetched.stderr
-            )
 
     def push(self, commit: str, old: str | None) -> None:
         """Push `commit` if the remote branch is still at `old`.

@@ -44,6 +44,17 @@ _EXPECTED_TYPES: Final = {
     "dict_type": ("an object", "use `key: value` entries"),
     "model_type": ("an object", "use `key: value` entries"),
 }
+# The problem and hint for each type of pydantic error. The limits come from the error's context.
+_CONSTRAINTS: Final = {
+    "missing": ("is required", "set {subject}"),
+    "literal_error": ("must be {choices}", "use {choices}"),
+    "string_too_short": ("must not be empty", "set {subject}"),
+    "string_too_long": ("must have at most {max_length} characters", "shorten the value"),
+    "too_short": ("must not be empty", "add an entry"),
+    "too_long": ("must have at most {max_length} entries", "remove entries"),
+    "greater_than_equal": ("must be at least {ge}", "use a larger number"),
+    "less_than_equal": ("must be at most {le}", "use a smaller number"),
+}
 _TYPE_NAMES: Final = {
     type(None): "null",
     bool: "a boolean",
@@ -507,30 +518,11 @@ def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape
 
 
 def _describe_constraint(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
-    context: dict[str, Any] = error.get("ctx", {})
-    subject = _format_subject(field)
-    message, hint = f"{subject} is not valid", f"check the format of {subject}"
-    match error["type"]:
-        case "missing":
-            message, hint = f"{subject} is required", f"set {subject}"
-        case "literal_error":
-            choices = format_choices(node.choices) if node is not None else "a known value"
-            message, hint = f"{subject} must be {choices}", f"use {choices}"
-        case "string_too_short":
-            message, hint = f"{subject} must not be empty", f"set {subject}"
-        case "string_too_long":
-            message = f"{subject} must have at most {context['max_length']} characters"
-            hint = "shorten the value"
-        case "too_short":
-            message, hint = f"{subject} must not be empty", "add an entry"
-        case "too_long":
-            message = f"{subject} must have at most {context['max_length']} entries"
-            hint = "remove entries"
-        case "greater_than_equal":
-            message, hint = f"{subject} must be at least {context['ge']}", "use a larger number"
-        case "less_than_equal":
-            message, hint = f"{subject} must be at most {context['le']}", "use a smaller number"
-    return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
+    choices = format_choices(node.choices) if node is not None and node.choices else "a known value"
+    values = {**error.get("ctx", {}), "subject": _format_subject(field), "choices": choices}
+    problem, hint = _CONSTRAINTS.get(error["type"], ("is not valid", "check the format of {subject}"))
+    message = f"{values['subject']} {problem.format_map(values)}"
+    return FieldProblem(field, Reason.INVALID_SPEC, message, hint.format_map(values))
 
 
 def _format_subject(field: FieldPath) -> str:

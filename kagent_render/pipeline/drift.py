@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
@@ -17,6 +16,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import find_first_differing_line, format_list
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import OutputReader
+from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.output.layout import Owner, classify_path, lock_path, manifest_path
 from kagent_render.compiler.output.plan import OutputPlan
@@ -76,8 +76,8 @@ class Drift:
         self._config = config
         self._image_hint = _UPDATE_IMAGES_HINT if options.resolves_image_tags else RENDER_HINT
         self._missing = frozenset(self.comparison.missing)
-        self._differing = _group_by_owner((*self.comparison.missing, *self.comparison.changed))
-        self._orphaned = _group_by_owner(self.comparison.orphaned)
+        self._differing = group_by(sorted((*self.comparison.missing, *self.comparison.changed)), _find_owner)
+        self._orphaned = group_by(sorted(self.comparison.orphaned), _find_owner)
         owners = (*(agent.owner for agent in agents), *self._orphaned)
         self._names = AgentNames(owner for owner in owners if isinstance(owner, PairRef))
         self._causes: dict[object, tuple[str, list[PairRef]]] = {}
@@ -297,12 +297,10 @@ class Drift:
         return f"{self._config.output}/{path}"
 
 
-def _group_by_owner(paths: Sequence[str]) -> dict[Owner | None, list[str]]:
-    groups: defaultdict[Owner | None, list[str]] = defaultdict(list)
-    for path in sorted(paths):
-        info = classify_path(path)
-        groups[info.owner if info else None].append(path)
-    return dict(groups)
+def _find_owner(path: str) -> Owner | None:
+    """Return the agent that an output file belongs to, or None for a shared file."""
+    info = classify_path(path)
+    return info.owner if info else None
 
 
 def _check_artifact_digests(old: Lock, new: Lock, compiled: CompiledPair) -> Iterator[Diagnostic]:

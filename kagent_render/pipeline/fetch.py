@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kagent_render.artifacts.cache import DiskCache
@@ -94,7 +95,7 @@ def fetch_artifacts(
         return dict.fromkeys(sources, failure)
     context = build_fetch_context(root, config, options, store, progress)
     own, working_copy = OwnRepository(root.repository), WorkingCopy(root)
-    read_locks = cache(partial(_read_root_selections, root, config))
+    read_locks = functools.cache(partial(_read_root_selections, root, config))
 
     def list_locked(source: ArtifactSource) -> Iterator[PinnedSelection]:
         yield from read_locks().get(source_key(source), ())
@@ -135,12 +136,11 @@ def build_fetch_context(
 
 def download_locked(config: RenderConfig, lock: Lock, sources: Sequence[ArtifactSource]) -> Packages:
     """Download and cache some artifacts of a lock. This reads no project files, so any thread may call it."""
-    locked = defaultdict(list)
-    for artifact in lock.artifacts:
-        locked[identity_key(dict(artifact.source))].append(to_selection(artifact))
     cache = None
     if directory := ensure_cache_directory():
-        cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), lambda: locked)
+        cache = LockCheckedCache(
+            DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), partial(_index_selections, lock.artifacts)
+        )
     store = VendoredStore(MemoryFiles({}), {})
     return resolve_sources(sources, FetchOptions(store, LazyFetchers(config), cache))
 
@@ -192,9 +192,8 @@ class LockCheckedCache:
 
     def __init__(self, cache: ArtifactCache, read_locked: Callable[[], SelectionsBySource]) -> None:
         self._cache = cache
-        self._read_locked = read_locked
+        self._read_locked = functools.cache(read_locked)
         self._mutex = threading.Lock()
-        self._locked: SelectionsBySource | None = None
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
         """Return the cached files of an artifact, or None if it is not cached."""
@@ -203,22 +202,22 @@ class LockCheckedCache:
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
         """Cache the files of an artifact, unless they differ from a digest recorded in a lock."""
         try:
-            verify_against_locks(source, package, self._selections().get(source_key(source), ()))
+            with self._mutex:
+                locked = self._read_locked()
+            verify_against_locks(source, package, locked.get(source_key(source), ()))
         except ArtifactError:
             return
         self._cache.put(source, settings, package)
 
-    def _selections(self) -> SelectionsBySource:
-        with self._mutex:
-            if self._locked is None:
-                self._locked = self._read_locked()
-            return self._locked
-
 
 def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSelection, ...]]:
     """Return the selected skills and digests that the locks record for each artifact, by `source_key`."""
+    return _index_selections(artifact for output in outputs for artifact in _locked_artifacts(output))
+
+
+def _index_selections(artifacts: Iterable[LockedArtifact]) -> dict[str, tuple[PinnedSelection, ...]]:
     by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
-    for artifact in (artifact for output in outputs for artifact in _locked_artifacts(output)):
+    for artifact in artifacts:
         key, selection = identity_key(dict(artifact.source)), to_selection(artifact)
         if selection not in by_source[key]:
             by_source[key].append(selection)

@@ -58,7 +58,9 @@ def resolve_plugin_images(
     context = build_fetch_context(root, config, options, VendoredStore(root.files, {}), progress)
     if options.refresh and not options.downloads_everything:
         return ResolvedImages(
-            _resolve_offline(references, locked, context), locked, lock_errors=locks.damaged
+            _resolve_as_locked(references, locked, context, require_contents=True),
+            locked,
+            lock_errors=locks.damaged,
         )
     outcomes = resolve_images(references, {} if options.resolves_image_tags else locked, context)
     unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
@@ -108,28 +110,31 @@ def _resolve_moved_tags(
     locked: Mapping[str, PluginImage], current: Mapping[str, PluginImage | PullFailure], context: FetchOptions
 ) -> dict[str, ImageOutcome]:
     """Fetch plugin images by their locked digest if their tag no longer points to that digest."""
-    moved = {
-        name: f"{name}@{locked[name].digest}"
+    moved = [
+        name
         for name, image in current.items()
         if name in locked and "@" not in name and not _has_digest(image, locked[name].digest)
-    }
-    outcomes = resolve_images(list(moved.values()), {}, context)
-    return {name: _with_reference(name, outcomes[pinned]) for name, pinned in moved.items()}
+    ]
+    return _resolve_as_locked(moved, locked, context, require_contents=False)
 
 
 def _has_digest(image: PluginImage | PullFailure, digest: str) -> bool:
     return isinstance(image, PluginImage) and image.digest == digest
 
 
-def _resolve_offline(
-    references: Sequence[str], locked: Mapping[str, PluginImage], context: FetchOptions
+def _resolve_as_locked(
+    references: Sequence[str],
+    locked: Mapping[str, PluginImage],
+    context: FetchOptions,
+    *,
+    require_contents: bool,
 ) -> dict[str, ImageOutcome]:
-    """Read each image from the cache, using the digest in its reference or in a lock."""
+    """Read each image, using the digest in its reference or in a lock."""
     pins = {
         name: f"{name}@{locked[name].digest}" for name in references if "@" not in name and name in locked
     }
     outcomes = resolve_images(
-        [pins.get(name, name) for name in references], {}, context, require_contents=True
+        [pins.get(name, name) for name in references], {}, context, require_contents=require_contents
     )
     return {name: _with_reference(name, outcomes[pins.get(name, name)]) for name in references}
 

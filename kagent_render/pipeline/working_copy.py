@@ -167,7 +167,7 @@ class WorkingCopy:
             for path in sorted(paths):
                 name = parse_entry_path(path.removeprefix(f"{directory}/").encode())
                 if path not in links:
-                    tree.add_file(name, self._read_as_committed(path))
+                    tree.add(name, self._read_as_committed(path))
                 # As in a download, a link to a file outside the directory is left out.
                 elif not posixpath.normpath(posixpath.join(name, "..", links[path])).startswith(("..", "/")):
                     tree.add_symbolic_link(name, links[path].encode(errors="replace"))

@@ -133,7 +133,7 @@ def _add_tar_member(tree: FileTree, member: tarfile.TarInfo, archive: bytes, met
     if member.isfile():
         meter.count_content(member.size)
         data = archive[member.offset_data : member.offset_data + member.size]
-        tree.add_file(path, PackageFile(data, bool(member.mode & stat.S_IXUSR)))
+        tree.add(path, PackageFile(data, bool(member.mode & stat.S_IXUSR)))
     elif member.isdir():
         tree.add_directory(path)
     elif member.issym():
@@ -172,6 +172,6 @@ def _add_zip_entry(tree: FileTree, zipped: zipfile.ZipFile, entry: zipfile.ZipIn
     elif stat.S_ISLNK(mode):
         tree.add_symbolic_link(path, data)
     elif stat.S_IFMT(mode) in {0, stat.S_IFREG}:
-        tree.add_file(path, PackageFile(data, bool(mode & stat.S_IXUSR)))
+        tree.add(path, PackageFile(data, bool(mode & stat.S_IXUSR)))
     else:
         raise ArchiveError(Violation.UNSUPPORTED_KIND, path)

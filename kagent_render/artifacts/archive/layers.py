@@ -90,7 +90,7 @@ def _add_file(tree: FileTree, layer: FileLayer, meter: SizeMeter) -> None:
         raise ArchiveError(Violation.WHITEOUT, path)
     meter.count_entry()
     meter.count_content(len(layer.data))
-    tree.add_file(path, PackageFile(layer.data))
+    tree.add(path, PackageFile(layer.data))
 
 
 @contextmanager

@@ -160,10 +160,6 @@ class SymbolicLink:
 TreeNode = Directory | SymbolicLink | PackageFile
 
 
-def _no_file(path: str) -> None:  # noqa: ARG001
-    return None
-
-
 class FileTree:
     """Collects archive entries, raising ArchiveError if they conflict.
 
@@ -171,7 +167,9 @@ class FileTree:
     link's target path and returns that earlier file.
     """
 
-    def __init__(self, limits: SizeLimits, lower: Callable[[str], PackageFile | None] = _no_file) -> None:
+    def __init__(
+        self, limits: SizeLimits, lower: Callable[[str], PackageFile | None] = lambda _: None
+    ) -> None:
         self._limits = limits
         self._lower = lower
         self._nodes: dict[str, TreeNode] = {"": Directory()}
@@ -183,10 +181,6 @@ class FileTree:
         """Add an explicit directory entry. Duplicates are allowed."""
         if path:
             self.add(path, Directory(listed=True))
-
-    def add_file(self, path: str, file: PackageFile) -> None:
-        """Add a regular file."""
-        self.add(path, file)
 
     def add_symbolic_link(self, path: str, target: bytes) -> None:
         """Add a symbolic link, which `to_package` resolves later."""

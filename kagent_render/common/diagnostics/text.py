@@ -11,7 +11,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.values import value_class
+from kagent_render.common.values import group_by, value_class
 
 _COLOURS = {Severity.ERROR: "1;31", Severity.WARNING: "1;33", Severity.INFO: "1;36"}
 
@@ -80,11 +80,8 @@ def format_diagnostics(
     `names` defaults to the names of the agents that the diagnostics mention.
     """
     names = names or AgentNames(diagnostic.pair for diagnostic in diagnostics if diagnostic.pair)
-    others: dict[tuple[Severity, Reason], list[Diagnostic]] = {}
-    for diagnostic in diagnostics:
-        if not diagnostic.is_error:
-            others.setdefault((diagnostic.severity, diagnostic.reason), []).append(diagnostic)
-    blocks = [_format_group(group, style, display_path) for group in others.values()]
+    groups = group_by(diagnostics, lambda diagnostic: (diagnostic.severity, diagnostic.reason))
+    blocks = [_format_group(group, style, display_path) for group in groups.values() if not group[0].is_error]
     errors = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
     blocks += [_format_error(error, style, source_line, display_path, names) for error in errors]
     return escape_log_commands("\n\n".join("\n".join(block) for block in blocks))
@@ -107,9 +104,7 @@ def format_counts(diagnostics: Iterable[Diagnostic], *, notes_hidden: bool = Fal
 
 def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[[str], str]) -> Iterator[str]:
     """Format diagnostics that share a reason, printing each distinct message and hint once."""
-    messages: dict[str, list[Diagnostic]] = {}
-    for diagnostic in group:
-        messages.setdefault(diagnostic.message, []).append(diagnostic)
+    messages = group_by(group, lambda diagnostic: diagnostic.message)
     last = {diagnostic.hint: diagnostic.message for diagnostic in group if diagnostic.hint}
     for message, same in messages.items():
         yield from _format_heading(same[0], style)

@@ -156,6 +156,14 @@ def read_yaml(data: bytes, *, strict: bool = True) -> list[YAMLDocument]:
     return [locate(document, source) for document in composed]
 
 
+def read_valid_yaml(data: bytes, *, strict: bool = True) -> list[YAMLDocument]:
+    """Parse like `read_yaml`, but return no documents if the data is not valid YAML."""
+    try:
+        return read_yaml(data, strict=strict)
+    except YAMLInvalidError:
+        return []
+
+
 def read_first_value(data: bytes) -> Any:
     """Parse only the first document, allowing duplicate keys, as yaml.v2's `Unmarshal` does.
 

@@ -6,10 +6,9 @@ kube-agents operator's result for one agent.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, TypeVar
 
 from kagent_render.common.diagnostics.model import (
     Diagnostic,
@@ -19,6 +18,7 @@ from kagent_render.common.diagnostics.model import (
     escalate_warnings,
 )
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by
 from kagent_render.compiler.agentplugin.checks import check_agent, check_images, check_replaced_entries
 from kagent_render.compiler.agentplugin.config import check_configs, read_config
 from kagent_render.compiler.agentplugin.configmap import (
@@ -59,6 +59,8 @@ from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import suggest_kind
 from kagent_render.manifests.packages.errors import ArtifactError
 
+_Outcome = TypeVar("_Outcome")
+
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
 """The directory under which plugins with a `targetProfile` are mounted.
 
@@ -96,7 +98,7 @@ def compile_platform_agents(
     blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
     blocked |= {_agent_ref(agent) for agent in inventory.platform_agents.values() if agent.ref in rejected}
     agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
-    by_agent = _group_by_agent(plugins)
+    by_agent = group_by(plugins, lambda plugin: PlatformAgentRef(plugin.namespace, plugin.agent))
     required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
     resolved = resolve(sorted(required))
     outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
@@ -119,7 +121,7 @@ def compile_platform_agents(
     # A plugin is not an orphan if its agent may be in a file that could not be read.
     existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
     incomplete = unreadable_sources or any(
-        _is_unidentified_agent(document, existing) for document in documents
+        _is_undecoded(document, "PlatformAgent", existing) for document in documents
     )
     orphaned = () if incomplete else find_orphans(plugins, existing)
     return PlatformAgents(
@@ -130,13 +132,6 @@ def compile_platform_agents(
         ),
         orphan_statuses(orphaned),
     )
-
-
-def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef, Sequence[AgentPlugin]]:
-    groups: defaultdict[PlatformAgentRef, list[AgentPlugin]] = defaultdict(list)
-    for plugin in plugins:
-        groups[PlatformAgentRef(plugin.namespace, plugin.agent)].append(plugin)
-    return groups
 
 
 def _check_resolved(
@@ -207,28 +202,16 @@ def _find_blocked(
     if unreadable_sources:
         return blocked | known
     for document in documents:
-        if _is_broken_plugin(document, inventory):
+        if _is_undecoded(document, "AgentPlugin", inventory.agent_plugins):
             blocked |= {agent for agent in known if _may_reference(document, agent)}
     return blocked
 
 
-def _is_broken_plugin(document: Document, inventory: ObjectIndex) -> bool:
-    """Return whether a document looks like an AgentPlugin but failed validation."""
+def _is_undecoded(document: Document, kind: str, known: Collection[tuple[str, str]]) -> bool:
+    """Return whether a document is of `kind`, or a misspelling of it, but is not among the `known` names."""
     ref = document.ref
-    return (
-        _resembles_kind(document, "AgentPlugin") and (ref.namespace, ref.name) not in inventory.agent_plugins
-    )
-
-
-def _is_unidentified_agent(document: Document, existing: Collection[tuple[str, str]]) -> bool:
-    """Return whether a document looks like a PlatformAgent but its (namespace, name) is not in `existing`."""
-    ref = document.ref
-    return _resembles_kind(document, "PlatformAgent") and (ref.namespace, ref.name) not in existing
-
-
-def _resembles_kind(document: Document, kind: str) -> bool:
-    ref = document.ref
-    return ref.group == KUBEAGENTS_GROUP and (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
+    is_kind = ref.group == KUBEAGENTS_GROUP and (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
+    return is_kind and (ref.namespace, ref.name) not in known
 
 
 def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
@@ -279,8 +262,8 @@ def compile_agent(
         volumes=plugin_volumes(agent.home, rendered, images) if uses_images else (),
         env=gateway_variables(rendered),
         statuses=plugin_statuses(agent, selected, images, configs, image_volumes=uses_images),
-        images=_resolved_images(rendered, images),
-        pull_failures=_pull_failures(admitted, images),
+        images=_select_outcomes(PluginImage, rendered, images),
+        pull_failures=_select_outcomes(PullFailure, admitted, images),
         configured=configured,
     )
 
@@ -291,18 +274,12 @@ def _pullable_plugins(
     return tuple(plugin for plugin in plugins if not isinstance(images.get(plugin.image), PullFailure))
 
 
-def _resolved_images(
-    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
-) -> dict[str, PluginImage]:
+def _select_outcomes(
+    kind: type[_Outcome], plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> dict[str, _Outcome]:
+    """Return the plugins' resolved images, or their pull failures, by image reference."""
     results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
-    return {reference: image for reference, image in results if isinstance(image, PluginImage)}
-
-
-def _pull_failures(
-    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
-) -> dict[str, PullFailure]:
-    results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
-    return {reference: image for reference, image in results if isinstance(image, PullFailure)}
+    return {reference: image for reference, image in results if isinstance(image, kind)}
 
 
 def plugin_volumes(

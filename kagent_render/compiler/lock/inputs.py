@@ -146,14 +146,18 @@ def digest_specs(inventory: ObjectIndex) -> tuple[DigestedIndex, list[Diagnostic
 
 
 def _objects_with_spec(inventory: ObjectIndex) -> Iterator[ManifestObject]:
-    yield from inventory.agents.values()
-    yield from inventory.egress_policies.values()
-    yield from inventory.harnesses.values()
-    yield from inventory.templates.values()
-    yield from inventory.model_configs.values()
-    yield from inventory.mcp_servers.values()
-    yield from inventory.agent_plugins.values()
-    yield from inventory.platform_agents.values()
+    tables: tuple[Mapping[Any, ManifestObject], ...] = (
+        inventory.agents,
+        inventory.egress_policies,
+        inventory.harnesses,
+        inventory.templates,
+        inventory.model_configs,
+        inventory.mcp_servers,
+        inventory.agent_plugins,
+        inventory.platform_agents,
+    )
+    for table in tables:
+        yield from table.values()
 
 
 def _report_undigestable(resource: ManifestObject, error: CanonicalFormError) -> Diagnostic:

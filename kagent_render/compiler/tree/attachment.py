@@ -14,7 +14,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
-from kagent_render.common.values import value_class
+from kagent_render.common.values import group_by, value_class
 from kagent_render.compiler.tree.boundaries import (
     Boundary,
     check_binding_names,
@@ -160,12 +160,8 @@ def find_candidates(
     gives one agent per Harness that selects it by label. The exception is a kagent 1.0 template, which runs
     only if an Agent object uses it.
     """
-    invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
-    for template in broken:
-        invalid_templates[template.namespace].append(template)
-    invalid_harnesses: defaultdict[str, list[BrokenHarness]] = defaultdict(list)
-    for harness in broken_harnesses:
-        invalid_harnesses[harness.namespace].append(harness)
+    invalid_templates = group_by(broken, lambda template: template.namespace)
+    invalid_harnesses = group_by(broken_harnesses, lambda harness: harness.namespace)
     namespaces = split_namespaces(inventory)
     candidates: dict[PairRef, DeclaredAgent] = {}
     for name in {*namespaces, *invalid_templates}:
@@ -341,12 +337,11 @@ def _check_admission(node: AgentNode, harness: Harness) -> Iterator[Diagnostic]:
         return
     unmet = [rule for rule in harness.admission.requirements if not rule.matches(labels)]
     if unmet:
-        mismatches = " and ".join(_describe_mismatch(rule, labels) for rule in unmet)
-        fixes = ", and ".join(_suggest_label_fix(rule, labels) for rule in unmet)
+        mismatches, fixes = zip(*(_explain_mismatch(rule, labels) for rule in unmet), strict=True)
         yield _not_admitted(
             node,
-            f"Harness `{harness.name}` does not admit {_describe_node(node)}: {mismatches}",
-            f"{fixes} in `metadata.labels` of {node.template.title}",
+            f"Harness `{harness.name}` does not admit {_describe_node(node)}: {' and '.join(mismatches)}",
+            f"{', and '.join(fixes)} in `metadata.labels` of {node.template.title}",
         )
 
 
@@ -359,17 +354,21 @@ def _describe_node(node: AgentNode) -> str:
     return f"{node.template.title}{bound}"
 
 
-def _describe_mismatch(rule: LabelRequirement, labels: Mapping[str, str]) -> str:
-    actual = f"is `{labels[rule.key]}`" if rule.key in labels else "is missing"
+def _explain_mismatch(rule: LabelRequirement, labels: Mapping[str, str]) -> tuple[str, str]:
+    """Return why the labels do not meet `rule`, and how to change them."""
+    label = f"label `{rule.key}`"
     match rule.operator:
         case "Exists":
-            return f"label `{rule.key}` is missing"
+            return f"{label} is missing", f"add {label}"
         case "DoesNotExist":
-            return f"label `{rule.key}` must be absent"
+            return f"{label} must be absent", f"remove {label}"
         case "NotIn":
-            return f"label `{rule.key}` must not be `{labels[rule.key]}`"
-        case _:
-            return f"label `{rule.key}` must be {_format_values(rule.values)} but {actual}"
+            return f"{label} must not be `{labels[rule.key]}`", f"change {label}"
+    expected = f"{label} must be {_format_values(rule.values)}"
+    value = rule.values[0] if rule.values else ""
+    if rule.key in labels:
+        return f"{expected} but is `{labels[rule.key]}`", f"change {label} to `{value}`"
+    return f"{expected} but is missing", f"add label `{rule.key}: {value}`"
 
 
 def _format_values(values: tuple[str, ...]) -> str:
@@ -377,18 +376,3 @@ def _format_values(values: tuple[str, ...]) -> str:
     if len(values) > _MAX_LISTED_VALUES:
         shown.append(f"one of {len(values) - _MAX_LISTED_VALUES} more")
     return " or ".join(shown) or "a value that the Harness lists"
-
-
-def _suggest_label_fix(rule: LabelRequirement, labels: Mapping[str, str]) -> str:
-    match rule.operator:
-        case "Exists":
-            return f"add label `{rule.key}`"
-        case "DoesNotExist":
-            return f"remove label `{rule.key}`"
-        case "NotIn":
-            return f"change label `{rule.key}`"
-        case _:
-            value = rule.values[0] if rule.values else ""
-            if rule.key in labels:
-                return f"change label `{rule.key}` to `{value}`"
-            return f"add label `{rule.key}: {value}`"

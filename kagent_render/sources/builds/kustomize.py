@@ -21,7 +21,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import CanonicalFormError
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_valid_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
@@ -441,10 +441,7 @@ def _select(value: Any, *keys: str) -> list[Any]:
 
 
 def _parse(data: bytes) -> list[Any]:
-    try:
-        return [document.value for document in read_yaml(data) if document.value is not None]
-    except YAMLInvalidError:
-        return []
+    return [document.value for document in read_valid_yaml(data) if document.value is not None]
 
 
 def _parse_inline(entry: object) -> list[Any]:

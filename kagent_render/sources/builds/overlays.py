@@ -15,7 +15,10 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
-from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import (
+    YAMLDocument,
+    read_valid_yaml,
+)
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, walk_strings
@@ -195,23 +198,18 @@ class Kustomizations:
         key = kustomization.path, entry
         if key not in self._loaded:
             self._loaded[key] = []
-            for document in self._read(_resolve(kustomization, entry)) or _parse(entry.encode()):
+            for document in self._read(_resolve(kustomization, entry)) or read_valid_yaml(
+                entry.encode(), strict=False
+            ):
                 value = document.value
                 self._loaded[key] += as_list(get_field(value, "items") or value) or [value]
         return self._loaded[key]
 
     def _read(self, path: str) -> Sequence[YAMLDocument]:
         try:
-            return _parse(self._reader.read(path))
+            return read_valid_yaml(self._reader.read(path), strict=False)
         except ReadError:
             return []
-
-
-def _parse(data: bytes) -> Sequence[YAMLDocument]:
-    try:
-        return read_yaml(data, strict=False)
-    except YAMLInvalidError:
-        return []
 
 
 def _included(kustomization: Document, fields: Sequence[str]) -> set[str]:

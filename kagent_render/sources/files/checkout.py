@@ -14,8 +14,13 @@ from functools import cached_property, lru_cache
 from typing import Final, Protocol
 
 from kagent_render.common.formats.document import Document
-from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import (
+    YAMLDocument,
+    read_valid_yaml,
+    read_yaml,
+)
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
+from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
 from kagent_render.sources.files.readers import WorkTree
 
@@ -135,9 +140,7 @@ class Checkout:
 
     def reuse(self, project: str, documents: Iterable[Document]) -> None:
         """Remember the objects that a project has parsed, for each file that has no other objects."""
-        by_path: dict[str, list[Document]] = {}
-        for document in documents:
-            by_path.setdefault(posixpath.join(project, document.path), []).append(document)
+        by_path = group_by(documents, lambda document: posixpath.join(project, document.path))
         for path, found in by_path.items():
             data = self.peek(path)
             # Each `---` may start another object, and a List may have items of any kind.
@@ -224,8 +227,5 @@ def read_shared(data: bytes) -> list[YAMLDocument]:
 
 
 def _parse_leniently(path: str, data: bytes) -> list[Document]:
-    try:
-        parsed = read_yaml(as_yaml(path, data), strict=False)
-    except YAMLInvalidError:
-        return []
+    parsed = read_valid_yaml(as_yaml(path, data), strict=False)
     return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]

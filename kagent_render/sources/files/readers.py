@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.common.errors import RenderError, describe_os_error
+from kagent_render.common.formats.json import UNPAIRED_SURROGATE
 from kagent_render.common.fs import (
     MAX_READ_BYTES,
     UNSAFE_SEGMENTS,
@@ -202,13 +203,8 @@ class WorkTree:
 
 
 def _is_utf8(name: str) -> bool:
-    if name.isascii():
-        return True
-    try:
-        name.encode()
-    except UnicodeEncodeError:
-        return False
-    return True
+    # Python decodes each invalid byte of a name as a surrogate.
+    return name.isascii() or not UNPAIRED_SURROGATE.search(name)
 
 
 def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:

@@ -65,12 +65,14 @@ class GitRunner:
 
     repository: Path
 
-    def run(self, *arguments: str, stdin: bytes = b"", accept: Collection[int] | None = (0,)) -> GitResult:
+    def run(
+        self, *arguments: str, stdin: bytes = b"", accept: Collection[int] | None = (0,), failure: str = ""
+    ) -> GitResult:
         """Run a `git` command and capture its output.
 
         Raises:
             GitCommandError: Git cannot be started, or its exit status is not in `accept`.
-                Pass `accept=None` to allow any status.
+                Pass `accept=None` to allow any status, and `failure` to replace the message for a bad one.
         """
         inherited = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
         try:
@@ -86,7 +88,7 @@ class GitRunner:
         except OSError as error:
             raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
         if accept is not None and result.returncode not in accept:
-            raise GitCommandError(f"`git {arguments[0]}` failed", result.stderr)
+            raise GitCommandError(failure or f"`git {arguments[0]}` failed", result.stderr)
         return GitResult(result.returncode, result.stdout, result.stderr)
 
 
