@@ -31,13 +31,13 @@ _POINTER_NAME: Final = re.compile(
 """Matches the names that say where or what a credential is, as `TOKEN_FILE` does, and so do not hold one."""
 _PUBLIC_NAME: Final = re.compile(
     r"(?i)(override|kind|class|version|revision|branch|tag|repo(sitory)?|registry|chart|default|region|level"
-    r"|format|protocol|domain|address|component|source|tool(set)?|verb|group|role|size|cpu|memory|interval"
+    r"|format|protocol|domain|address|component|source|tool(set)?|verb|action|group|role|size|cpu|memory|interval"
     r"|selector|operator|effect|deployment|module|property|env(ironment)?|location|zone|cluster|service|runtime"
     r"|backend|strategy|scheme|method|bucket|database|site|org|owner|url|prefix|suffix|label|instance|effort"
     r"|modelconfig|(model|channel|user|project)(_?id)?|(?<![a-z])(tz|op|from|with)|^-[fmny])(e?s)?$"
 )
 """Matches the settings that select or name something, unless they are also sensitive, like `WEBHOOK_URL`."""
-_FILE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)\)?")
+_FILE_OR_PACKAGE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)\)?|@[a-z\d-]+/[a-z].*")
 _SECRET_REFERENCE: Final = re.compile(
     r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
 )
@@ -51,7 +51,7 @@ _LABELED_SECRET: Final = re.compile(
 )
 _CONSTANT: Final = re.compile(
     r"(?i)true|false|null|yes|no|on|off|none|all|auto|enabled|disabled|allow|deny|trace|debug|info|warn|error|\*|…|"
-    r"|(?-i:\$[{(]?[A-Z_.]+[)}]?)|[a-z]+=(true|false)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
+    r"|IfNotPresent|(?-i:\$[{(]?[A-Z_.]+[)}]?)|[a-z]+=(true|false)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
 )
 """Matches switches, log levels and references to variables, which are safe under any name."""
 _QUANTITY: Final = re.compile(r"-?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
@@ -143,7 +143,7 @@ def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
         return HIDDEN
     if re.search(r"(?i)(image|digest|commit|tag|revision|oci|refs?|version(id)?)$", name):
         is_shown = bool(re.fullmatch(r"[\w./:${}*^~<>= +-]+(@sha256:\w+)?", text))
-    elif (is_pointer or _PUBLIC_NAME.search(name) or _FILE.fullmatch(text)) and _is_name(text):
+    elif (is_pointer or _PUBLIC_NAME.search(name) or _FILE_OR_PACKAGE.fullmatch(text)) and _is_name(text):
         is_shown = True
     else:
         is_plain = all(map(_WORD.fullmatch, re.split(r"[-_.:/, *]|^@|@(?=\d|latest)|==(?=\d)|\$\{|\}", text)))

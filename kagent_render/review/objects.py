@@ -221,8 +221,10 @@ class ObjectComparer:
         if copy.source and self._head.has_failed(copy.source):
             return
         twin = self._find_twin(self._head, copy)
-        effect = Effect.WIDENS if _may_restrict(copy, twin, remaining) else Effect.NARROWS
         has_namesake = any(other.title == copy.title for other in remaining)
+        effect = Effect.NEUTRAL if has_namesake else Effect.NARROWS
+        if _may_restrict(copy, twin, remaining):
+            effect = Effect.WIDENS
         note = "another copy remains" if has_namesake else UNUSED * bool(twin)
         # The release of another installation was never the agent's own.
         if copy.source or not has_namesake or effect is Effect.WIDENS:

@@ -37,7 +37,8 @@ def outline_file(path: str, data: bytes) -> dict[str, Any] | None:
         parts = {}
         for value in (document.value for document in documents if isinstance(document.value, dict)):
             kind, name = value.pop("kind", ""), get_field(value, "metadata", "name")
-            parts[f"{kind} {name}" if name else ""] = {} if kind == "Secret" else {**value, "sops": None}
+            value.pop("sops", None)
+            parts[f"{kind} {name}" if name else ""] = {} if kind == "Secret" else value
         return parts
     return None
 
