@@ -100,7 +100,10 @@ class Template:
         try:
             dot = _context_struct(context)
             frame = _Frame(self.definitions, execution, dot)
-            run_steps(frame.walk(dot, self.definitions[_ROOT_TEMPLATE]), _too_deep_error)
+            run_steps(
+                frame.walk(dot, self.definitions[_ROOT_TEMPLATE]),
+                lambda: EvaluationError("the template is nested too deeply"),
+            )
             return RenderedTemplate(execution.output(), tuple(execution.included))
         except EvaluationError as error:
             message = str(error)
@@ -121,10 +124,6 @@ def parse_template(text: str) -> Template:
         message = "the template contains invalid Unicode (an unpaired surrogate)"
         raise TemplateSyntaxError(message, *line_and_column(text, error.start)) from None
     return Template(text, parse_definitions(text, _ROOT_TEMPLATE, _FUNCTIONS))
-
-
-def _too_deep_error() -> EvaluationError:
-    return EvaluationError("the template is nested too deeply")
 
 
 def _context_struct(context: TemplateContext) -> Struct:
@@ -192,12 +191,9 @@ def _suggest_keys(key: str, sources: Mapping[str, str]) -> str:
 class _Flow(Enum):
     """How a template block ended: normally, with `break` or with `continue`."""
 
-    NORMAL = auto()
-    BREAK = auto()
-    CONTINUE = auto()
-
-
-_FLOWS: Final = {"break": _Flow.BREAK, "continue": _Flow.CONTINUE}
+    NORMAL = ""
+    BREAK = "break"
+    CONTINUE = "continue"
 
 
 class _Frame:
@@ -227,7 +223,7 @@ class _Frame:
                 if not node.pipeline.variables:
                     execution.write(_print_value(value, execution.budget))
             elif isinstance(node, LoopControl):
-                return _FLOWS[node.keyword]
+                return _Flow(node.keyword)
             elif isinstance(node, Invoke):
                 yield self._invoke(dot, node)
             else:

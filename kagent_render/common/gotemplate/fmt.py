@@ -10,7 +10,7 @@ from typing import Final
 from kagent_render.common.gotemplate import runes, strconv
 from kagent_render.common.gotemplate.errors import Budget, EvaluationError
 from kagent_render.common.gotemplate.strconv import format_float
-from kagent_render.common.gotemplate.values import Byte, Strings, Struct, Value, type_name
+from kagent_render.common.gotemplate.values import Byte, Strings, Struct, Value, type_name, unwrap_byte
 
 _NIL: Final = b"<nil>"
 _INTEGER_BASES: Final = {"v": 10, "d": 10, "b": 2, "o": 8, "O": 8, "x": 16, "X": 16}
@@ -115,8 +115,6 @@ class Printer:
         """
         if value is None and verb in "Tv":
             self.write(pad(_NIL, self.flags))
-        elif value is None:
-            self._write_bad_verb(value, verb)
         elif verb == "T":
             self.write(_fmt_string(type_name(value), self.flags))
         elif verb == "p" and isinstance(value, Strings):
@@ -172,7 +170,7 @@ class Printer:
     def _scalar(self, value: Value, verb: str) -> bytes | None:
         """Format a string, number or boolean. Return None if the verb, such as `%d`, does not suit it."""
         if isinstance(value, bool):
-            return _fmt_bool(value, self.flags) if verb in "tv" else None
+            return pad(str(value).lower().encode(), self.flags) if verb in "tv" else None
         if isinstance(value, bytes):
             return self._string(value, verb)
         if isinstance(value, int | Byte):
@@ -199,9 +197,9 @@ class Printer:
         if verb in _INTEGER_BASES:
             return _fmt_integer(value, _INTEGER_BASES[verb], verb, self.flags)
         if verb == "c":
-            return _fmt_character(value, self.flags)
+            return pad(runes.encode(value), self.flags)
         if verb == "q":
-            return _fmt_quoted_character(value, self.flags)
+            return pad(strconv.quote_rune(value, ascii_only=self.flags.plus), self.flags)
         return _fmt_unicode(value, self.flags) if verb == "U" else None
 
 
@@ -355,10 +353,8 @@ class _Formatter:
         """
         if self.next >= len(self.values):
             return None
-        value = self.values[self.next]
+        value: Value = unwrap_byte(self.values[self.next])
         self.next += 1
-        if isinstance(value, Byte):
-            return value.value
         if isinstance(value, bool) or not isinstance(value, int) or abs(value) > _TOO_LARGE:
             return None
         return value
@@ -396,10 +392,6 @@ def pad(text: bytes, flags: Flags, *, zeros: bool = True) -> bytes:
     return (b"0" if flags.zero and zeros else b" ") * missing + text
 
 
-def _fmt_bool(value: bool, flags: Flags) -> bytes:
-    return pad(b"true" if value else b"false", flags)
-
-
 def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
     if flags.precision == 0 and value == 0:
         return b" " * flags.width
@@ -428,14 +420,6 @@ def _fmt_unicode(value: int, flags: Flags) -> bytes:
     return pad(text.encode(), flags, zeros=False)
 
 
-def _fmt_character(value: int, flags: Flags) -> bytes:
-    return pad(runes.encode(value), flags)
-
-
-def _fmt_quoted_character(value: int, flags: Flags) -> bytes:
-    return pad(strconv.quote_rune(value, ascii_only=flags.plus), flags)
-
-
 def _fmt_string(text: bytes, flags: Flags) -> bytes:
     return pad(_apply_precision(text, flags), flags)
 
@@ -459,7 +443,7 @@ def _fmt_float(value: float, verb: str, precision: int | None, flags: Flags) -> 
     precision = flags.precision if flags.precision is not None else precision
     text = format_float(value, verb, precision)
     negative = text[0] == "-"
-    digits = text[1:] if negative else text
+    digits = text.removeprefix("-")
     if flags.sharp and verb != "b":
         digits = _alternate_float_form(digits, verb, precision)
     sign = "-" if negative else "+" if flags.plus else " " if flags.space else ""

@@ -13,7 +13,15 @@ from urllib.parse import quote_plus
 from kagent_render.common.gotemplate import runes
 from kagent_render.common.gotemplate.errors import Budget, EvaluationError
 from kagent_render.common.gotemplate.fmt import sprint, sprintf, sprintln
-from kagent_render.common.gotemplate.values import Byte, Strings, Struct, Value, describe_type, is_true
+from kagent_render.common.gotemplate.values import (
+    Byte,
+    Strings,
+    Struct,
+    Value,
+    describe_type,
+    is_true,
+    unwrap_byte,
+)
 
 SHORT_CIRCUITS: Final = frozenset({"and", "or"})
 
@@ -93,8 +101,7 @@ def slice_value(values: Sequence[Value]) -> Value:
 
 
 def _check_index(value: Value, last: int) -> int:
-    if isinstance(value, Byte):
-        value = value.value
+    value = unwrap_byte(value)
     if isinstance(value, bool) or not isinstance(value, int):
         raise EvaluationError(f"cannot use {describe_type(value)} as an index")
     if not 0 <= value <= last:
@@ -124,43 +131,22 @@ def is_equal_to_any(values: Sequence[Value]) -> bool:
     return any(_is_equal(first, other) for other in others)
 
 
-def is_unequal(values: Sequence[Value]) -> bool:
-    """Implement the template function `ne`: return whether two values differ."""
-    return not _is_equal(values[0], values[1])
-
-
 def is_less(values: Sequence[Value]) -> bool:
     """Implement `lt` for numbers of the same kind and for strings, which are compared bytewise."""
-    left, right = (_unwrap_byte(value) for value in values)
+    left, right = values
     for value in values:
         if value is None or isinstance(value, Strings | Struct):
             raise EvaluationError(f"{describe_type(value)} cannot be used with `lt`, `le`, `gt` or `ge`")
     if _comparison_kind(left) is not _comparison_kind(right):
-        raise _incomparable_error(values[0], values[1])
-    if isinstance(left, bytes) and isinstance(right, bytes):
-        return left < right
-    if (
-        isinstance(left, bool | complex)
-        or not isinstance(left, int | float)
-        or not isinstance(right, int | float)
-    ):
-        raise EvaluationError(f"{describe_type(values[0])} cannot be used with `lt`, `le`, `gt` or `ge`")
-    return left < right
+        raise _incomparable_error(left, right)
+    if isinstance(left, bool | complex):
+        raise EvaluationError(f"{describe_type(left)} cannot be used with `lt`, `le`, `gt` or `ge`")
+    return bool(unwrap_byte(left) < unwrap_byte(right))
 
 
 def is_less_or_equal(values: Sequence[Value]) -> bool:
     """Implement the template function `le`, the `<=` comparison."""
     return is_less(values) or _is_equal(values[0], values[1])
-
-
-def is_greater(values: Sequence[Value]) -> bool:
-    """Implement the template function `gt`, the `>` comparison."""
-    return not is_less_or_equal(values)
-
-
-def is_greater_or_equal(values: Sequence[Value]) -> bool:
-    """Implement the template function `ge`, the `>=` comparison."""
-    return not is_less(values)
 
 
 def _is_equal(left: Value, right: Value) -> bool:
@@ -170,11 +156,7 @@ def _is_equal(left: Value, right: Value) -> bool:
         raise _incomparable_error(left, right)
     if isinstance(left, Strings | Struct):
         raise EvaluationError(f"{describe_type(left)} cannot be compared")
-    return _unwrap_byte(left) == _unwrap_byte(right)
-
-
-def _unwrap_byte(value: Value) -> Value:
-    return value.value if isinstance(value, Byte) else value
+    return bool(unwrap_byte(left) == unwrap_byte(right))
 
 
 def _comparison_kind(value: Value) -> type:
@@ -210,10 +192,8 @@ def _escape_js_character(character: str) -> str:
     rune = ord(character)
     if character in _JS:
         return _JS[character]
-    if rune < 0x20:
-        return f"\\u00{rune:02X}"
     # Go treats an invalid UTF-8 byte as U+FFFD, which is printable, and leaves it unescaped.
-    if rune < 0x80 or runes.is_printable(rune) or runes.invalid_byte(character) is not None:
+    if 0x20 <= rune < 0x80 or runes.is_printable(rune) or runes.invalid_byte(character) is not None:
         return character
     return f"\\u{rune:04X}"
 
@@ -221,15 +201,15 @@ def _escape_js_character(character: str) -> str:
 BUILTINS: Final = {
     "call": _simple_builtin(_reject_call, 1, variadic=True),
     "eq": _simple_builtin(is_equal_to_any, 1, variadic=True, reads_all=True),
-    "ge": _simple_builtin(is_greater_or_equal, 2, reads_all=True),
-    "gt": _simple_builtin(is_greater, 2, reads_all=True),
+    "ge": _simple_builtin(lambda values: not is_less(values), 2, reads_all=True),
+    "gt": _simple_builtin(lambda values: not is_less_or_equal(values), 2, reads_all=True),
     "html": Builtin(escape_html, 0, variadic=True, reads_all=True),
     "index": _simple_builtin(index, 1, variadic=True),
     "js": Builtin(escape_js, 0, variadic=True, reads_all=True),
     "le": _simple_builtin(is_less_or_equal, 2, reads_all=True),
     "len": _simple_builtin(length, 1),
     "lt": _simple_builtin(is_less, 2, reads_all=True),
-    "ne": _simple_builtin(is_unequal, 2, reads_all=True),
+    "ne": _simple_builtin(lambda values: not is_equal_to_any(values), 2, reads_all=True),
     "not": _simple_builtin(lambda values: not is_true(values[0]), 1),
     "print": Builtin(sprint, 0, variadic=True, reads_all=True),
     "printf": Builtin(_printf, 1, variadic=True, takes_string=True, reads_all=True),

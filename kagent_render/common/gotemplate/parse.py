@@ -24,8 +24,8 @@ MAX_STACK_DEPTH: Final = 100_000
 MAX_ACTION_DEPTH: Final = 10_000
 """The nesting limit for `if`, `with`, `range` and `block`. Go has no explicit limit."""
 
-_BRANCHES: Final = {TokenKind.IF: "if", TokenKind.WITH: "with", TokenKind.RANGE: "range"}
-_LOOP_CONTROLS: Final = {TokenKind.BREAK: "break", TokenKind.CONTINUE: "continue"}
+_BRANCHES: Final = (TokenKind.IF, TokenKind.WITH, TokenKind.RANGE)
+_LOOP_CONTROLS: Final = (TokenKind.BREAK, TokenKind.CONTINUE)
 
 MAX_PAREN_DEPTH: Final = 10_000
 """Go's nesting limit for parentheses."""
@@ -304,21 +304,20 @@ class _Parser:
         if word.kind in _LOOP_CONTROLS:
             if not self._ranges:
                 self._stream.fail(f"{word} is outside of a `range`", word)
-            return LoopControl(_LOOP_CONTROLS[word.kind], word.offset)
+            return LoopControl(word.text, word.offset)
         return word
 
     def _branch(self, word: Token) -> Step[Branch]:
         mark = self._pipelines.scope.mark()
-        keyword = _BRANCHES[word.kind]
         pipeline: Pipeline = yield self._pipelines.pipeline(str(word))
-        self._ranges += keyword == "range"
+        self._ranges += word.kind is TokenKind.RANGE
         body, closer = yield self._body(word)
-        self._ranges -= keyword == "range"
+        self._ranges -= word.kind is TokenKind.RANGE
         otherwise: tuple[Node, ...] = ()
         if closer.kind is TokenKind.ELSE:
             otherwise = yield self._else_branch(word, closer)
         self._pipelines.scope.release(mark)
-        return Branch(keyword, pipeline, body, otherwise, word.offset)
+        return Branch(word.text, pipeline, body, otherwise, word.offset)
 
     def _else_branch(self, word: Token, token: Token) -> Step[tuple[Node, ...]]:
         if word.kind is not TokenKind.RANGE and self._stream.peek().kind is word.kind:
@@ -352,7 +351,7 @@ class _Parser:
         token = self._stream.next_word()
         if token.kind is not TokenKind.STRING:
             self._stream.unexpected(token, f"where {context} needs a name in quotes")
-        return self._pipelines.string(token)
+        return self._pipelines.literal(token, unquote)
 
 
 class PipelineParser:
@@ -473,23 +472,17 @@ class PipelineParser:
             return Dot(token.offset)
         if token.kind is TokenKind.NIL:
             return Nil(token.offset)
-        return self._constant(token)
-
-    def _constant(self, token: Token) -> Constant | None:
         if token.kind is TokenKind.BOOL:
             return Constant(token.text == "true", token.offset)
         if token.kind is TokenKind.STRING:
-            return Constant(self.string(token), token.offset)
+            return Constant(self.literal(token, unquote), token.offset)
         if token.kind is TokenKind.NUMBER:
-            try:
-                return Constant(parse_number(token.text), token.offset)
-            except EvaluationError as error:
-                self._stream.fail(str(error), token)
+            return Constant(self.literal(token, parse_number), token.offset)
         return None
 
-    def string(self, token: Token) -> bytes:
-        """Decode a string token."""
+    def literal(self, token: Token, decode: Callable[[str], T]) -> T:
+        """Decode a string or a number, and report a malformed one at its position."""
         try:
-            return unquote(token.text)
+            return decode(token.text)
         except EvaluationError as error:
             self._stream.fail(str(error), token)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
 
@@ -46,8 +46,7 @@ class Strings:
 
     def window(self, first: int, end: int, capacity: int) -> Strings:
         """Return the equivalent of Go's `s[first:end:capacity]`."""
-        start = self.start
-        return Strings(self.items, start + first, start + end, capacity - first)
+        return Strings(self.items, self.start + first, self.start + end, capacity - first)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,11 +87,14 @@ def describe_type(value: Value) -> str:
     return "the template's data" if isinstance(value, Struct) else f"`{type_name(value).decode()}`"
 
 
+def unwrap_byte(value: Value) -> Any:
+    """Return a uint8 as an int, and any other value as it is."""
+    return value.value if isinstance(value, Byte) else value
+
+
 def is_true(value: Value) -> bool:
     """Return whether `if` treats a value as true. Nil, false, zero and empty values are false."""
-    if isinstance(value, Byte):
-        return value.value != 0
-    return isinstance(value, Struct) or bool(value)
+    return isinstance(value, Struct) or bool(unwrap_byte(value))
 
 
 def get_field(value: Value, name: str) -> Value:
