@@ -14,6 +14,7 @@ from kagent_render.access.findings import Finding, Gain, group_by_cause, write_f
 from kagent_render.access.grants import Baseline, Grant
 from kagent_render.access.profiles import Profile
 from kagent_render.access.rules.table import RULES
+from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import walk_fields
 
 _Grants = dict[Profile, dict[str, list[Grant]]]
@@ -125,9 +126,7 @@ def _measure_overlap(first: Collection[object], second: Collection[object]) -> f
 
 def _match_agents(base: Sequence[Profile], head: Sequence[Profile]) -> dict[Profile, list[Profile]]:
     """Pair agents by their names. A renamed agent is recognized by its namespace and its prompt."""
-    by_name: defaultdict[tuple[str, str], list[Profile]] = defaultdict(list)
-    for old in base:
-        by_name[old.namespace, old.name].append(old)
+    by_name = group_by(base, lambda old: (old.namespace, old.name))
     names = {(new.namespace, new.name) for new in head}
     gone = {name: _read_purpose(old[0]) for name, old in by_name.items() if name not in names}
     earlier = {}

@@ -20,6 +20,7 @@ from kagent_render.access.profiles import (
 )
 from kagent_render.access.rules.table import list_grants
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.settings import effective_image
 from kagent_render.compiler.skills import artifact_fields
@@ -72,10 +73,7 @@ class Access:
 
     @cached_property
     def _by_name(self) -> dict[str, list[Profile]]:
-        by_name: dict[str, list[Profile]] = {}
-        for profile in self.profiles:
-            by_name.setdefault(profile.name, []).append(profile)
-        return by_name
+        return group_by(self.profiles, lambda profile: profile.name)
 
 
 def evaluate(

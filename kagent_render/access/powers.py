@@ -21,6 +21,7 @@ from kagent_render.access.rbac import (
     parse_permissions,
 )
 from kagent_render.access.steps import Step
+from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.links.routes import NamespacedName
@@ -159,7 +160,7 @@ def list_direct_powers(bound: BoundRole, requests: Permissions, *, escalates: bo
 
     Set `escalates` if the model chooses the content of the requests, such as the manifest of a Pod.
     """
-    via, assumptions = describe_role(bound), frozenset(filter(None, [bound.assumption]))
+    via, assumptions = describe_role(bound), bound.assumptions
     for power in _classify(
         bound.permissions, requests, escalates, bound.namespace if bound.namespace in _TOTAL else _HERE
     ):
@@ -254,10 +255,8 @@ class Accounts:
         for bound in account.roles:
             powers += list_direct_powers(bound, requests, escalates=escalates)
         # Running code counts as being able to make any request as the account.
-        first_footholds: dict[frozenset[str], Power] = {}
-        for foothold in _list_footholds(powers):
-            first_footholds.setdefault(foothold.assumptions, foothold)  # The others would give the same.
-        for foothold in first_footholds.values():
+        alike = group_by(_list_footholds(powers), lambda foothold: foothold.assumptions)
+        for foothold, *_ in alike.values():  # The others would give the same.
             for bound in account.roles:
                 powers += _escalate(foothold, foothold.via[-1:], list_direct_powers(bound, EVERYTHING))
         footholds, visited = _list_footholds(powers), set()

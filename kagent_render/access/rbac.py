@@ -117,6 +117,11 @@ class BoundRole(NamedTuple):
     role: Document | None = None
     assumption: str = ""
 
+    @property
+    def assumptions(self) -> frozenset[str]:
+        """`assumption` as a set, which is empty if nothing is assumed."""
+        return frozenset(filter(None, [self.assumption]))
+
 
 class Rbac:
     """The roles and bindings among the deployed `objects`, plus Kubernetes' built-in roles."""

@@ -18,6 +18,7 @@ from kagent_render.access.servers import Server
 from kagent_render.access.steps import step_at
 from kagent_render.common.diagnostics.model import Diagnostic, deduplicate
 from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_render.sources.kinds import HelmSource
@@ -78,11 +79,10 @@ def format_scope(namespaces: Collection[str]) -> str:
 
 def group_by_ability(ways: Iterable[ToolPower]) -> list[list[ToolPower]]:
     """Group by ability, approval and basis. A group is left out if one on a firmer basis says as much."""
-    groups: defaultdict[tuple[int, bool, int], list[ToolPower]] = defaultdict(list)
-    for way in ways:
-        tool, power = way
-        if power.is_shown:
-            groups[_ORDER[power.ability], tool.needs_approval, _BASES.index(way.basis)].append(way)
+    groups = group_by(
+        (way for way in ways if way.power.is_shown),
+        lambda way: (_ORDER[way.power.ability], way.tool.needs_approval, _BASES.index(way.basis)),
+    )
     shown, said = [], set[object]()
     for key in sorted(groups):
         scopes = {(key[:2], power.namespace, power.qualifier) for _, power in groups[key]}
@@ -189,9 +189,7 @@ def format_permissions(permissions: Permissions, namespace: str) -> list[str]:
         permissions, key=lambda found: (found.verb in _READS, found.resource != "secrets", found)
     ):
         verbs_by_target[permission.target].append(permission.verb.replace(ANY, "do everything with"))
-    targets_by_verbs: defaultdict[str, list[str]] = defaultdict(list)
-    for target, verbs in verbs_by_target.items():
-        targets_by_verbs[", ".join(verbs)].append(target)
+    targets_by_verbs = group_by(verbs_by_target, lambda target: ", ".join(verbs_by_target[target]))
     return [f"{verbs} {', '.join(targets)} {scope}" for verbs, targets in targets_by_verbs.items()]
 
 

@@ -256,8 +256,7 @@ class Server:
             for bound in account.roles:
                 if any(allowed.intersect(need) for need in effect.needs for allowed in bound.permissions):
                     via = (account.user, *describe_role(bound))
-                    assumptions = frozenset(filter(None, [bound.assumption]))
-                    powers.append(Power(ability, namespace, extent, via, assumptions=assumptions))
+                    powers.append(Power(ability, namespace, extent, via, assumptions=bound.assumptions))
         for power in self._accounts.list_powers(account, effect.requests, escalates=effect.escalates):
             # A tool that reads some Secrets does not excuse one that reads them all.
             if effect.qualifier and not power.qualifier:

@@ -13,6 +13,7 @@ from kagent_render.access.report import format_names
 from kagent_render.common.diagnostics.markdown import code_span
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.values import group_by
 from kagent_render.manifests.toolpins import Ability
 
 _Json = dict[str, Any]
@@ -86,11 +87,8 @@ def _can_leak_secrets(agent: _Json) -> bool:
 
 def merge_environments(agents: Sequence[_Json]) -> Sequence[_Json]:
     """Return one row of the table for each agent, if one for each environment would not fit on a screen."""
-    by_id: dict[str, list[_Json]] = {}
-    for agent in agents:
-        by_id.setdefault(agent["id"], []).append(agent)
     merged: list[_Json] = []
-    for name, variants in by_id.items():
+    for name, variants in group_by(agents, lambda agent: agent["id"]).items():
         mark = "*" if any(variant["abilities"] != variants[0]["abilities"] for variant in variants) else ""
         abilities = []
         for variant in variants:

@@ -24,6 +24,15 @@ def group_by(items: Iterable[T], key: Callable[[T], Key]) -> defaultdict[Key, li
     return groups
 
 
+def index_by(items: Iterable[T], list_keys: Callable[[T], Iterable[Key]]) -> dict[Key, list[T]]:
+    """List each item under every one of its keys, keeping their order."""
+    index: dict[Key, list[T]] = {}
+    for item in items:
+        for key in list_keys(item):
+            index.setdefault(key, []).append(item)
+    return index
+
+
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def value_class(cls: type[T]) -> type[T]:
     """Turn a class into a slotted dataclass that is compared and hashed by its fields.

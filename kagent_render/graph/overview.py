@@ -69,6 +69,14 @@ class Overview:
     scope: str = ""
 
 
+def index_outcomes(preparation: Preparation) -> dict[Owner, PairOutcome | V0Agent | AgentOutcome]:
+    """Return the result of compiling each agent and PlatformAgent."""
+    return {
+        **{outcome.pair: outcome for outcome in preparation.outcomes},
+        **{outcome.ref: outcome for outcome in preparation.platform_agents.outcomes},
+    }
+
+
 def list_overviews(
     root: Root,
     preparation: Preparation,
@@ -82,9 +90,7 @@ def list_overviews(
         config.add_image(root.config.substrate.pause_image or "")
     # Most agents have the same environments, and so share a graph.
     compiled, build_graph = set(preparation.documents), cache(partial(ObjectGraph, preparation.documents))
-    outcomes: dict[Owner, PairOutcome | V0Agent | AgentOutcome] = {}
-    outcomes.update((outcome.pair, outcome) for outcome in preparation.outcomes)
-    outcomes.update((outcome.ref, outcome) for outcome in preparation.platform_agents.outcomes)
+    outcomes = index_outcomes(preparation)
     by_environment = {access.environment: access for access in accesses}
     for owner, profiles in agents.items():
         graphs = tuple(dict.fromkeys(profile.environment.graph for profile in profiles))

@@ -143,14 +143,13 @@ def _compare_permissions(old: Sequence[Account], new: Sequence[Account]) -> Iter
 def _list_roles(accounts: Iterable[Account]) -> Iterator[Grant]:
     for account in accounts:
         for bound in account.roles:
-            assumptions = frozenset(filter(None, [bound.assumption]))
             yield Grant(
                 "role",
                 Wording(),
                 describe_role(bound),
                 bound.namespace,
                 bound.permissions,
-                assumptions=assumptions,
+                assumptions=bound.assumptions,
             )
 
 

@@ -26,11 +26,12 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import group_by
 from kagent_render.compiler.agentplugin.model import AgentOutcome
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.v0.model import V0Agent
-from kagent_render.graph.overview import Overview, list_overviews
+from kagent_render.graph.overview import Overview, index_outcomes, list_overviews
 from kagent_render.manifests.objects import get_field
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.inventory import RepositoryView, open_view
@@ -86,11 +87,12 @@ class Selection:
             is_brief: Return only what the table needs, which is faster.
             has_steps: Add `paths`, which arranges the `via` of all abilities for display.
         """
+        outcomes = index_outcomes(self.preparation)
         agents: list[dict[str, Any]] = []
         summaries: dict[Hashable, list[dict[str, Any]]] = {}  # Many agents have the same tools.
         for owner in self.agents:
             identity = {"id": self.agents[owner], "namespace": owner.namespace, "project": self.name}
-            settings = {} if is_brief else _describe_settings(self._outcomes[owner])
+            settings = {} if is_brief else _describe_settings(outcomes[owner])
             # Environments in which the agent can do the same share one entry.
             entries: dict[str, dict[str, Any]] = {}
             for profile in self.find_profiles(owner):
@@ -119,18 +121,9 @@ class Selection:
         return agents
 
     @cached_property
-    def _outcomes(self) -> dict[Owner, PairOutcome | V0Agent | AgentOutcome]:
-        return {
-            **{outcome.pair: outcome for outcome in self.preparation.outcomes},
-            **{outcome.ref: outcome for outcome in self.preparation.platform_agents.outcomes},
-        }
-
-    @cached_property
     def _manifests(self) -> dict[tuple[str, str], list[Document]]:
-        manifests: dict[tuple[str, str], list[Document]] = {}
-        for agent in filter(is_agent, self.preparation.documents):
-            manifests.setdefault((agent.ref.namespace or "", agent.ref.name or ""), []).append(agent)
-        return manifests
+        agents = filter(is_agent, self.preparation.documents)
+        return group_by(agents, lambda agent: (agent.ref.namespace or "", agent.ref.name or ""))
 
     @property
     def name(self) -> str:

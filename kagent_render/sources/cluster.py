@@ -21,7 +21,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.manifests.credentials import redact_credentials
 from kagent_render.manifests.objects import get_field, get_list, unwrap_lists
 from kagent_render.manifests.paths import NAME_PATTERN, NAMESPACE_PATTERN
@@ -118,10 +118,8 @@ def read_dump(data: bytes) -> Cluster | None:
     try:
         values = [json.loads(data)]
     except (ValueError, RecursionError):
-        try:
-            values = [document.value for document in read_yaml(data)]
-        except YAMLInvalidError:
-            return None  # Reading it as manifests reports the error.
+        # Invalid YAML is no dump. Reading it as manifests reports the error.
+        values = [document.value for document in read_valid_yaml(data)]
     objects = [document for value in values for document in unwrap_lists("", value, _NoLines())]
     # Git may hold a few manifests that were exported from a cluster.
     if 2 * sum(bool(get_field(found.value, "metadata", "uid")) for found in objects) <= len(objects):

@@ -6,10 +6,10 @@ See "What is deployed" in docs/reference/inputs.md.
 from __future__ import annotations
 
 import posixpath
-from collections import defaultdict
 from collections.abc import Sequence
 
 from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.common.values import index_by
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import get_field
 from kagent_render.sources.builds.entrypoints import may_deploy
@@ -31,10 +31,10 @@ class Deployment:
         self._deploys_kagent = False
         self._synced_directories: set[str] = set()
         self.generators = []
-        builds: defaultdict[str, list[Source]] = defaultdict(list)
+        builds = index_by(
+            sources, lambda source: map(posixpath.dirname, filter(is_kustomization, source.inputs))
+        )
         for source in sources:
-            for path in filter(is_kustomization, source.inputs):
-                builds[posixpath.dirname(path)].append(source)
             for document in source.objects:
                 # The Flux Operator creates a Kustomization for this path.
                 if document.ref.kind == "FluxInstance" and (

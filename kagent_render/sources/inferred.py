@@ -14,6 +14,7 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by
 from kagent_render.manifests.config import CONTROLLER_TARGET, RenderConfig, SubstrateConfig
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import is_input
@@ -60,9 +61,7 @@ class CompiledObjects:
     """Tells whether a deployed object equals one that is compiled, apart from a default namespace."""
 
     def __init__(self, documents: Iterable[Document]) -> None:
-        self._by_name: defaultdict[tuple[str, str | None], list[Document]] = defaultdict(list)
-        for document in documents:
-            self._by_name[document.ref.kind, document.ref.name].append(document)
+        self._by_name = group_by(documents, lambda document: (document.ref.kind, document.ref.name))
         self._verdicts: dict[Document, bool] = {}
 
     def __contains__(self, deployed: Document) -> bool:

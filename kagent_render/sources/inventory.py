@@ -23,6 +23,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
+from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
@@ -437,11 +438,7 @@ def _number_copies(gaps: Iterable[Gap]) -> Iterator[Gap]:
 
 
 def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:
-    owners: dict[Document, list[Source]] = {}
-    for source in sources:
-        for document in source.objects:
-            owners.setdefault(document, []).append(source)
-    return owners
+    return index_by(sources, lambda source: source.objects)
 
 
 def has_changed(base: Inventory, head: Inventory, path: str) -> bool:

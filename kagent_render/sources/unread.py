@@ -20,6 +20,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import SkippedEntry, SkipReason
+from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.built import split_stream
@@ -134,9 +135,7 @@ class UnreadFinder:
         self._unread = unread
         self._relevant = relevant
         self._directories = {parent for path in relevant for parent in parent_paths(path)}
-        self._by_name: defaultdict[str, list[str]] = defaultdict(list)
-        for path in unread:
-            self._by_name[posixpath.basename(path)].append(path)
+        self._by_name = group_by(unread, posixpath.basename)
 
     @cached_property
     def _accounts(self) -> set[frozenset[str]]:

@@ -16,6 +16,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.sources.links.references import (
     ANY,
@@ -307,11 +308,7 @@ class ObjectGraph(Routes):
     @cached_property
     def callers(self) -> dict[NamespacedName, list[Document]]:
         """The inverse of `list_callees`."""
-        callers: dict[NamespacedName, list[Document]] = {}
-        for document in self.objects:
-            for callee in self.list_callees(document):
-                callers.setdefault(callee, []).append(document)
-        return callers
+        return index_by(self.objects, self.list_callees)
 
     def list_restrictions(self, document: Document) -> list[Document]:
         """Return the policies and middleware that act on the requests that pass through an object."""

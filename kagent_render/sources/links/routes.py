@@ -7,7 +7,6 @@ followed, and so is every HTTP rule that can match, whatever its precedence.
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
@@ -16,7 +15,7 @@ from itertools import islice
 from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.values import value_class
+from kagent_render.common.values import index_by, value_class
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
 from kagent_render.manifests.v0 import list_data_references
 
@@ -176,11 +175,7 @@ class Routes:
 
     @cached_property
     def _by_key(self) -> Mapping[tuple[str, ...], list[Document]]:
-        index = defaultdict(list)
-        for document in self.objects:
-            for key in _list_index_keys(document):
-                index[key].append(document)
-        return index
+        return index_by(self.objects, _list_index_keys)
 
     def trace(self, url: str, namespace: str) -> Route:
         """Follow a URL that a Pod in `namespace` connects to."""
@@ -239,11 +234,7 @@ class Routes:
 
     @cached_property
     def _by_host(self) -> dict[str, list[Document]]:
-        index: dict[str, list[Document]] = {}
-        for route in (*self.select("", "HTTPRoute"), *self.select("", "Ingress")):
-            for pattern in self.list_hosts(route):
-                index.setdefault(pattern, []).append(route)
-        return index
+        return index_by((*self.select("", "HTTPRoute"), *self.select("", "Ingress")), self.list_hosts)
 
     def list_policies(self, document: Document, namespace: str = "") -> list[Document]:
         """Return the gateway and mesh policies that act on the requests that pass through an object."""
