@@ -18,7 +18,6 @@ from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.sources.builds.built import source_document
 from kagent_render.sources.builds.deployers import list_source_fields
 from kagent_render.sources.files.checkout import CHART_FILE
-from kagent_render.sources.files.parsing import parse_values
 from kagent_render.sources.files.rewrite import format_document
 from kagent_render.sources.kinds import HelmSource, KustomizeSource, Source
 
@@ -122,11 +121,7 @@ class ChartValues(NamedTuple):
 
     def is_set(self, *field: str) -> bool:
         """Return whether the repository gives the value as true or not empty."""
-        for layer in (*self._list_defaults(), *self.source.release.values):
-            data = self.source.checkout.peek(layer) if isinstance(layer, str) else layer
-            if get_field(parse_values(data), *self.prefix, *field):
-                return True
-        return False
+        return any(get_field(layer, *self.prefix, *field) for layer in self.source.parsed_values)
 
     def _list_defaults(self) -> list[str]:
         chart = self.source.release.chart

@@ -849,7 +849,7 @@ class HelmSource(Source):
         return self.context.fetch(chart)
 
     @cached_property
-    def _values(self) -> list[object]:
+    def parsed_values(self) -> list[object]:
         """The parsed values, starting with a local chart's defaults, so that comments do not count."""
         release = self.release
         defaults = [posixpath.join(release.chart, "values.yaml")] if isinstance(release.chart, str) else []
@@ -862,7 +862,7 @@ class HelmSource(Source):
     @property
     def layers(self) -> list[object]:
         """All of its values, including those in flags. Later layers win. They may hold credentials."""
-        return [*self._values, *map(read_set_flag, self.release.flags)]
+        return [*self.parsed_values, *map(read_set_flag, self.release.flags)]
 
     @cached_property
     def _text(self) -> bytes:
@@ -919,7 +919,7 @@ class HelmSource(Source):
         release = self.release
         if f"-{release.name or release.chart_name}-" in f"-{name}-" or name in (
             release.chart_name,
-            *walk_strings(self._values),
+            *walk_strings(self.parsed_values),
         ):
             return True
         return not self.is_remote and f"name: {name}".encode() in self._text
@@ -944,7 +944,9 @@ class HelmSource(Source):
     @cached_property
     def _names(self) -> set[str]:
         """The kinds and names in the chart, its values and its patches."""
-        settings = ascii([self.release.name, self._values, self.release.flags, self.release.post_renderers])
+        settings = ascii(
+            [self.release.name, self.parsed_values, self.release.flags, self.release.post_renderers]
+        )
         return set().union(*map(_split_names, [settings.replace("\\n", " ").encode(), *self._read_inputs()]))
 
     @cached_property
@@ -994,7 +996,9 @@ class HelmSource(Source):
     def deploys_agents(self) -> bool:
         """Whether the chart's name, values or templates show that it installs kagent or defines agents."""
         release = self.release
-        if is_kagent_chart(release.chart_name) or _AGENT_VALUES.search(repr([self._values, release.flags])):
+        if is_kagent_chart(release.chart_name) or _AGENT_VALUES.search(
+            repr([self.parsed_values, release.flags])
+        ):
             return True
         if self.is_remote:
             # Monitoring and CI have agents too, so that word counts only together with kagent's name.
@@ -1064,7 +1068,7 @@ class HelmSource(Source):
         everything = [
             release.chart,
             options,
-            self._values,
+            self.parsed_values,
             self._read_inputs() if self._chart_files else None,
         ]
         # A failed build generates no ConfigMap, and the chart's defaults would show agents that nobody gets.
@@ -1098,8 +1102,8 @@ class HelmSource(Source):
             fields = [[str(dependency.get("alias") or dependency.get("name"))], ["global"], ["tags"]]
             for condition in str(dependency.get("condition") or "").split(","):
                 fields.append(condition.strip().split("."))
-            own = [get_field(layer, *fields[0]) for layer in self._values]
-            shared = [get_field(layer, *keys) for layer in self._values for keys in fields[1:]]
+            own = [get_field(layer, *fields[0]) for layer in self.parsed_values]
+            shared = [get_field(layer, *keys) for layer in self.parsed_values for keys in fields[1:]]
             values = [own, shared]
             chart = _identify_chart(dependency["repository"], dependency.get("name"), dependency["version"])
             is_related = _names_agents(chart) or _AGENT_VALUES.search(repr(values)) or not self.objects
@@ -1136,12 +1140,12 @@ class HelmSource(Source):
                         [
                             self._read_code([path]),
                             helpers,
-                            self._values if _CLUSTER_STATE.search(text) else None,
+                            self.parsed_values if _CLUSTER_STATE.search(text) else None,
                         ]
                     )
             self._add_gap((message, USE_THE_CLUSTER), everything, inputs, units)
         # Many remote charts run values as templates.
-        strings = [*walk_strings(self._values), *self.release.flags]
+        strings = [*walk_strings(self.parsed_values), *self.release.flags]
         if code := [
             text for text in strings if re.search(r"(?s)\{\{.*\b(if|with|range|lookup|ternary)\b", text)
         ]:
