@@ -18,10 +18,9 @@ from kagent_render.manifests.objects import get_field, get_list, walk_fields, wa
 from kagent_render.sources.links.routes import LOGIN_PROXY, list_programs
 
 ADDRESS_ANNOTATION: Final = r"((white|allow)list-source-range|load-balancer-source-ranges|inbound-cidrs)"
-_ANNOTATIONS: Final = {
-    "a login": r"auth-url=.+|auth-type=(basic|basic-auth|digest|oidc|cognito)|(basic-auth-secret|jwt-key)=.+",
-    "mutual TLS": r"auth-tls-verify-client=on",
-}
+_LOGIN_ANNOTATION: Final = re.compile(
+    r"auth-url=.+|auth-type=(basic|basic-auth|digest|oidc|cognito)|(basic-auth-secret|jwt-key)=.+"
+)
 _LOGIN_FIELD: Final = re.compile(
     r"(basic|digest|forward|ext|entExt|external|apiKey|jwt)Auth(entication)?|authentication|jwt|oidc|oauth2"
 )
@@ -61,7 +60,7 @@ def list_checks(environment: Environment, hops: Sequence[Document], request: Req
         hops[0],
         value={**hops[0].value, "spec": {**request.rule, "tls": get_field(hops[0].value, "spec", "tls")}},
     )
-    for middleware in environment.graph.list_middleware(rule):
+    for middleware in environment.graph.list_middleware(rule, is_certain=True):
         if all(_may_read(proxy, middleware.ref.group) for proxy in (hops[0], *request.gateways)):
             found += ((check, middleware) for check in _read_features(middleware.value.get("spec")))
     for entry in get_list(request.rule, "filters"):
@@ -151,9 +150,15 @@ def is_dry_run(policy: Document) -> bool:
     return bool(get_field(policy.value, "metadata", "annotations", "istio.io/dry-run") == "true")
 
 
-def _limits_addresses(ranges: object) -> bool:
+def _name_address_check(ranges: object) -> str:
+    """Return the phrase for a list of allowed addresses, or "" if it admits everyone."""
     addresses = re.findall(r"[^\s,]+", " ".join(walk_strings(ranges)))
-    return bool(addresses) and not any(address.endswith(("/0", "/1")) for address in addresses)
+    if not addresses or any(address.endswith(("/0", "/1")) for address in addresses):
+        return ""
+    # People keep their own addresses in a Secret. Such a list exists, but we cannot say whom it admits.
+    return (
+        "an address list with a variable that is not in Git" if "${" in str(addresses) else "an address list"
+    )
 
 
 def _read_own_checks(hop: Document) -> Iterator[str]:
@@ -169,16 +174,17 @@ def _read_own_checks(hop: Document) -> Iterator[str]:
         if _may_read(hop, key)
     }
     ranges = [value for name, value in annotations.items() if re.fullmatch(ADDRESS_ANNOTATION, name)]
-    if _limits_addresses(ranges):
-        yield "an address list"
-    elif ranges and annotations.get("satisfy") == "any":
+    if ranges and not _name_address_check(ranges) and annotations.get("satisfy") == "any":
         return  # A caller needs to pass only one check, and every address passes.
-    for name, value in annotations.items():
-        for check, pattern in _ANNOTATIONS.items():
-            if re.fullmatch(pattern, f"{name}={value}".strip()):
-                yield check
-    if is_balancer and _limits_addresses(spec.get("loadBalancerSourceRanges")):
-        yield "an address list"
+    # AWS writes the addresses to a security group of its own, which it omits if it is given others.
+    if not (annotations.get("security-groups") or annotations.get("aws-load-balancer-security-groups")):
+        balancer_ranges = spec.get("loadBalancerSourceRanges") if is_balancer else None
+        yield from filter(None, map(_name_address_check, (ranges, balancer_ranges)))
+    if any(_LOGIN_ANNOTATION.fullmatch(f"{name}={value}".strip()) for name, value in annotations.items()):
+        yield "a login"
+    # Without a CA to verify certificates against, nginx asks for none.
+    if annotations.get("auth-tls-verify-client") == "on" and annotations.get("auth-tls-secret"):
+        yield "mutual TLS"
     if {str(get_field(server, "tls", "mode")) for server in get_list(spec, "servers")} == {"MUTUAL"}:
         yield "mutual TLS"
     # A Service may lead past a proxy that is only a sidecar.
@@ -205,14 +211,18 @@ def _read_features(spec: object) -> Iterator[str]:
             yield "a login"
         elif key == "clientValidation" or options.get("clientAuthType") == "RequireAndVerifyClientCert":
             yield "mutual TLS"
-        elif key in ("ipAllowList", "ipWhiteList") and _limits_addresses(options.get("sourceRange")):
-            yield "an address list"
+        elif key in ("ipAllowList", "ipWhiteList") and (
+            check := _name_address_check(options.get("sourceRange"))
+        ):
+            yield check
         elif key == "authorization" and options.get("defaultAction") != "Allow":
-            rules = [rule for rule in get_list(options, "rules") if get_field(rule, "action") == "Allow"]
-            if rules and all(
-                _limits_addresses(get_field(rule, "principal", "clientCIDRs")) for rule in rules
-            ):
-                yield "an address list"
+            ranges = [
+                get_field(rule, "principal", "clientCIDRs")
+                for rule in get_list(options, "rules")
+                if get_field(rule, "action") == "Allow"
+            ]
+            if ranges and all(map(_name_address_check, ranges)):
+                yield _name_address_check(ranges)
 
 
 def _read_istio_checks(
@@ -258,8 +268,7 @@ def _is_for_host(operation: Mapping[str, Any], host: str) -> bool:
 def _name_source_check(source: Mapping[str, Any], *, is_edge: bool) -> str:
     if source.get("requestPrincipals"):
         return "a login"
-    if _limits_addresses(source.get("remoteIpBlocks")) or (
-        is_edge and _limits_addresses(source.get("ipBlocks"))
-    ):
-        return "an address list"
+    for key in ("remoteIpBlocks", "ipBlocks") if is_edge else ("remoteIpBlocks",):
+        if check := _name_address_check(source.get(key)):
+            return check
     return "mutual TLS" if is_edge and (source.get("principals") or source.get("namespaces")) else ""

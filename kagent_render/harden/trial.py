@@ -111,7 +111,10 @@ class Version:
         for edit in sorted({repr(edit[:4]): edit for edit in edits}.values(), key=lambda edit: -edit.line):
             path = top / edit.path
             if not path.is_relative_to(self.scope):
-                raise FixError(f"`{edit.path}` is outside this directory", "run the command further up")
+                raise FixError(
+                    f"it must edit `{edit.path}`, which is outside this directory",
+                    "run the command further up; the edit then affects every overlay that uses that file",
+                )
             data = contents.get(path) or self.read(path)
             if is_encrypted(data):
                 raise FixError(f"`{edit.path}` is encrypted")
@@ -207,6 +210,7 @@ def try_fix(base: Version, name: str, request: Request) -> Fix:
     fix, failures = Fix(name), dict[_Target, tuple[Proposal, FixError]]()
     candidates: list[tuple[_Target, Proposal]] = []
     for target, proposal in base.propose(name, request):
+        edits: list[Edit] = []
         try:
             edits = list(proposal.edits)
             if not request.agents and base.undeployed_files.intersection(edit.path for edit in edits):
@@ -214,7 +218,8 @@ def try_fix(base: Version, name: str, request: Request) -> Fix:
                 continue
             base.apply(edits)
         except FixError as error:
-            if target not in dict(candidates):
+            # If an earlier proposal turns out to have no effect, the user must know what blocks this edit.
+            if edits or target not in dict(candidates):
                 failures.setdefault(target, (proposal, error))
         else:
             candidates.append((target, proposal._replace(edits=edits)))

@@ -39,7 +39,7 @@ from kagent_render.sources.files.rewrite import format_document
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.inferred import CompiledObjects, InferredProject, infer_projects, list_used
 from kagent_render.sources.inventory import Inventory
-from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap, HelmSource, Source
+from kagent_render.sources.kinds import USE_THE_CLUSTER, Gap, HelmSource, KustomizeSource, Source
 from kagent_render.sources.links.graph import ObjectGraph
 from kagent_render.sources.links.references import is_agent, is_installation, list_references
 from kagent_render.sources.links.routes import pod_template
@@ -226,6 +226,17 @@ class RepositoryView:
                 gaps.setdefault(gap.path, replace(gap, remedy=remedy, listing=None, source=None))
             elif gap.grants and not gap.is_one_value:
                 gaps.setdefault(gap.path, gap)
+        for source in self.inventory.sources:
+            if source.path not in gaps and isinstance(source, KustomizeSource) and source.hides_kagent():
+                gaps[source.path] = Gap(
+                    source.path,
+                    Reason.BUILD_UNSUPPORTED,
+                    "this deploys manifests that are not in this repository",
+                    "run the command in their repository, or use `--cluster`",
+                    frozenset(),
+                    None,
+                    source=source,
+                )
         for path, entry in () if has_controller else self.inventory.unreadable.items():
             if entry.reason is SkipReason.SUBMODULE and path not in gaps:
                 gaps[path] = Gap(

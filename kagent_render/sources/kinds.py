@@ -506,6 +506,20 @@ class KustomizeSource(Source):
         may_rename = self.candidate.plan.dropped or _RENAMES.search(self._text)
         return split_words(self._text.decode(errors="replace")) if may_rename else set()
 
+    def hides_kagent(self) -> bool:
+        """Return whether a deployer is named for kagent, but its manifests are not in this repository."""
+        plan, value = self.candidate.plan, self.definition.value if self.definition else None
+        # A kustomization that lists nothing has been turned off.
+        is_here = not plan.path or plan.resources or self.checkout.exists(plan.path)
+        names = [
+            get_field(value, "metadata", "name"),
+            get_field(value, "spec", "destination", "namespace"),
+            self._options.get("targetNamespace"),
+            self._options.get("path"),
+        ]
+        is_named = mentions_kagent(ascii(names).encode()) and "crds" not in split_words(ascii(names))
+        return is_named and (self._is_foreign or not is_here)
+
     def deploys_others(self) -> bool:
         """See `Source`."""
         return any(map(find_deployers, self.objects)) and not self._deferred

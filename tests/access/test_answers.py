@@ -82,6 +82,14 @@ FILTER: Json = {"filters": [{"extensionRef": {"kind": "Middleware", "name": "aut
 MIDDLEWARE = custom(
     "Middleware", "ops/auth", "traefik.io/v1alpha1", forwardAuth={"address": "https://sso.example"}
 )
+
+
+def traefik(name: str, middleware: str = "ops/auth") -> Json:
+    annotated = ingress(**{"router.middlewares": f"ops-other@kubernetescrd,{name}"})
+    return annotated | custom("Middleware", middleware, "traefik.io/v1alpha1", basicAuth={"secret": "staff"})
+
+
+VARIABLE_LIST = "an address list with a variable that is not in Git"
 CHECKS = {
     "listener and class": (routed("a"), ""),
     "login on the Gateway": (attached("SecurityPolicy", LOGIN), "a login"),
@@ -121,6 +129,16 @@ CHECKS = {
     "sign-in page alone": (ingress(auth_signin="https://sso.example"), ""),
     "addresses": (ingress(whitelist_source_range="10.0.0.0/8"), "an address list"),
     "all addresses": (ingress(whitelist_source_range="0.0.0.0/0"), ""),
+    "addresses in a variable": (ingress(whitelist_source_range="10.0.0.0/8,${HOME}/32"), VARIABLE_LIST),
+    "addresses of an ALB": (ingress(inbound_cidrs="10.0.0.0/8"), "an address list"),
+    "addresses replaced by a security group": (ingress(inbound_cidrs="10.0.0.0/8", security_groups="a"), ""),
+    "certificates with a CA": (ingress(auth_tls_verify_client="on", auth_tls_secret="ops/ca"), "mutual TLS"),
+    "certificates without a CA": (ingress(auth_tls_verify_client="on"), ""),
+    "middleware": (traefik("ops-auth@kubernetescrd"), "a login"),
+    "middleware of another namespace": (traefik("dev-ops-auth@kubernetescrd"), ""),
+    "middleware of another provider": (traefik("ops-auth@file"), ""),
+    "middleware without a namespace": (traefik("ops-auth@kubernetescrd", "auth"), "a login"),
+    "middleware with a longer name": (traefik("ops-no-auth@kubernetescrd", "auth"), ""),
     "annotation of another controller": (
         controller()
         | ui_ingress({"nginx.ingress.kubernetes.io/auth-url": "https://a"}, ingressClassName="gce"),
@@ -150,6 +168,26 @@ def test_entrance_names_its_check(repo: Repository, name: str) -> None:
     weakest = repo.run("show").json["installations"][0]["entrances"][0]
     assert "".join(weakest["guards"]).partition(" (")[0] == check
     assert (check or "no check found") in repo.run("graph").out
+
+
+def sync(name: str, path: str, source: str = "flux-system", **spec: object) -> Json:
+    spec |= {"path": path, "sourceRef": {"kind": "GitRepository", "name": source}}
+    return manifest("Kustomization", f"flux-system/{name}", "kustomize.toolkit.fluxcd.io/v1", spec=spec)
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize(
+    ("variables", "check"),
+    [
+        ({"substituteFrom": [{"kind": "Secret", "name": "settings"}]}, VARIABLE_LIST),
+        ({"substitute": {"OFFICE": "10.0.0.0/8"}}, "an address list"),
+    ],
+)
+def test_addresses_in_a_flux_variable(repo: Repository, variables: Json, check: str) -> None:
+    find_program("kustomize")
+    repo.write(in_dev(BASE | ingress(whitelist_source_range="${OFFICE}")))
+    repo.write(files(sync=sync("team", "envs/dev", postBuild=variables)))
+    assert repo.run("show").json["installations"][0]["entrances"][0]["guards"] == [f"{check} (Ingress tools)"]
 
 
 def test_entrances_that_are_cut_off_are_counted(repo: Repository) -> None:
@@ -305,6 +343,48 @@ def test_bot_that_a_flux_instance_does_not_reach(repo: Repository, directory: st
     assert [found["deployed"] for found in report["agents"]] == [True]
     assert [entrance["deployed"] for entrance in report["installations"][0]["entrances"]] == [False, False]
     assert "no deployer found" in repo.run("graph").out
+
+
+OTHER_REPOSITORY = [
+    manifest("GitRepository", f"flux-system/{name}", "source.toolkit.fluxcd.io/v1", spec={"url": url})
+    for name, url in (("flux-system", "https://a.example/a/fleet"), ("ai", "https://a.example/a/ai"))
+]
+ELSEWHERE = {
+    "name": files(app=argo_application("kagent", "deploy")),
+    "namespace": files(app=sync("ai", "deploy", targetNamespace="kagent")),
+    "no manifests": files(app=argo_application("ai", "kagent")) | {"kagent/README.md": "Moved.\n"},
+    "same path": files(
+        app=sync("kagent", "deploy", "ai"), git=OTHER_REPOSITORY, deploy__a=manifest("ConfigMap", "web/a")
+    ),
+}
+
+
+@pytest.mark.parametrize("name", ELSEWHERE)
+def test_kagent_from_another_repository_is_a_gap(repo: Repository, name: str) -> None:
+    repo.write(ELSEWHERE[name])
+    assert repo.run("show").status == 1
+    repo.write(BASE)
+    result = repo.run("show")
+    (gap,) = result.json["unreviewed"]
+    assert (result.status, gap["path"], "--cluster" in gap["remedy"]) == (0, "app.yaml", True)
+    repo.commit()
+    repo.write({"README.md": "Hello.\n"})
+    assert repo.run("diff", "--fail-on", "widening").status == 0
+
+
+@pytest.mark.parametrize(
+    "contents",
+    [
+        files(app=argo_application("web", "deploy")),
+        files(app=argo_application("kagent-crds", "deploy")),
+        files(app=argo_application("kagent", "deploy"), deploy__a=manifest("ConfigMap", "web/a")),
+        files(app=argo_application("kagent", "deploy")) | {"deploy/kustomization.yaml": {"resources": []}},
+    ],
+    ids=["other software", "only CRDs", "manifests here", "turned off"],
+)
+def test_other_deployer_is_no_gap(repo: Repository, contents: Json) -> None:
+    repo.write(BASE | contents)
+    assert repo.run("show").json["unreviewed"] == []
 
 
 def test_any_gap_fails_when_strict(repo: Repository) -> None:

@@ -388,3 +388,15 @@ def test_release_of_a_base_is_patched_in_one_overlay(repo: Repository) -> None:
     assert repo.run("harden", "read-only", "--path=dev").status == 0
     agents = repo.run("show").json["agents"]
     assert [found["environment"] for found in agents if found["abilities"]] == ["prod"]
+
+
+@pytest.mark.process
+def test_binding_that_an_overlay_cannot_add_is_explained(repo: Repository) -> None:
+    find_program("kustomize")
+    find_program("helm")
+    repo.write(chart() | {"kagent/templates/extra.yaml": "", "base/release.yaml": flux()["release.yaml"]})
+    repo.write({"base/kustomization.yaml": {"resources": ["release.yaml"]}})
+    repo.write({"dev/kustomization.yaml": {"resources": ["../base"]}})
+    (error,) = repo.run("harden", "read-only", "--edit-in=shop", "--path=dev").errors
+    assert "`base/release.yaml`, which is outside" in error["message"]
+    assert harden(repo, {}, "read-only --edit-in shop") == ["base/release.yaml"]

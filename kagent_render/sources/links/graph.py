@@ -306,12 +306,19 @@ class ObjectGraph(Routes):
             restrictions += self.list_policies(hop)
         return restrictions + self.list_middleware(document)
 
-    def list_middleware(self, document: Document) -> list[Document]:
-        """Return the objects that a route's filters and annotations name."""
+    def list_middleware(self, document: Document, *, is_certain: bool = False) -> list[Document]:
+        """Return the objects that a route's filters and annotations name.
+
+        One without a namespace may be deployed to any. With `is_certain`, it counts only in the route's.
+        """
         # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
-        annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
+        text, users = " ".join(walk_strings(document.value.get("metadata"))), [document]
         for middleware in (*self.select("", "Middleware"), *self.select("", "TLSOption")):
-            if f"{middleware.ref.namespace or ''}-{middleware.ref.name}@" in annotations:
+            home = middleware.ref.namespace or (document.ref.namespace or "default" if is_certain else "")
+            if re.search(
+                (r"(?<![^\s,])" if home else "") + re.escape(f"{home}-{middleware.ref.name}@kubernetescrd"),
+                text,
+            ):
                 users.append(middleware)
         for user in users:
             for at, name in walk_fields(user.value.get("spec"), ("spec",)):
