@@ -23,6 +23,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, SkippedEntry
+from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
@@ -182,8 +183,7 @@ class Inventory:
             self.sources += find_releases(context, installer, None)
         self._build_deployers()
         # An "app of apps" chart is often installed by hand, so nothing in Git releases it.
-        by_hand = [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
-        self.sources += by_hand
+        self.sources += [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
         self._build_deployers()
 
         # Next come the kustomizations that no Flux or Argo CD object builds.
@@ -208,7 +208,6 @@ class Inventory:
                 if source.objects:
                     self._build(source)
         self._build_deployers()
-        self._drop_released(by_hand)
         self.sources += self._list_unreleased_charts()
 
     def _list_local_builds(self) -> list[Candidate]:
@@ -222,18 +221,6 @@ class Inventory:
                 local.remove(candidate)
                 self._add_build(candidate, None)
         return local
-
-    def _drop_released(self, by_hand: Iterable[Source]) -> None:
-        """Forget the charts that seemed to be installed by hand, if a loose file has a release of them."""
-        releases = [source for source in (*self.sources, *self._releases) if source.definition]
-        for chart in by_hand:
-            if any(
-                chart.path in release.inputs and chart not in release.chain
-                for release in releases
-                if isinstance(release, HelmSource)
-            ):
-                self.sources = [source for source in self.sources if chart not in source.chain]
-                self._is_indexed = False
 
     def _may_be_manifest(self, path: str) -> bool:
         if not path.endswith(MANIFEST_SUFFIXES) or self.checkout.find_chart(path) is not None:
@@ -437,11 +424,7 @@ def _number_copies(gaps: Iterable[Gap]) -> Iterator[Gap]:
 
 
 def _map_owners(sources: Iterable[Source]) -> dict[Document, list[Source]]:
-    owners: dict[Document, list[Source]] = {}
-    for source in sources:
-        for document in source.objects:
-            owners.setdefault(document, []).append(source)
-    return owners
+    return index_by(sources, lambda source: source.objects)
 
 
 def has_changed(base: Inventory, head: Inventory, path: str) -> bool:

@@ -16,6 +16,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.sources.links.references import (
     ANY,
@@ -307,11 +308,7 @@ class ObjectGraph(Routes):
     @cached_property
     def callers(self) -> dict[NamespacedName, list[Document]]:
         """The inverse of `list_callees`."""
-        callers: dict[NamespacedName, list[Document]] = {}
-        for document in self.objects:
-            for callee in self.list_callees(document):
-                callers.setdefault(callee, []).append(document)
-        return callers
+        return index_by(self.objects, self.list_callees)
 
     def list_restrictions(self, document: Document) -> list[Document]:
         """Return the policies and middleware that act on the requests that pass through an object."""
@@ -320,12 +317,19 @@ class ObjectGraph(Routes):
             restrictions += self.list_policies(hop)
         return restrictions + self.list_middleware(document)
 
-    def list_middleware(self, document: Document) -> list[Document]:
-        """Return the objects that a route's filters and annotations name."""
+    def list_middleware(self, document: Document, *, is_certain: bool = False) -> list[Document]:
+        """Return the objects that a route's filters and annotations name.
+
+        One without a namespace may be deployed to any. With `is_certain`, it counts only in the route's.
+        """
         # Traefik's annotation lists `NAMESPACE-NAME@kubernetescrd`, and one Middleware can chain others.
-        annotations, users = str(get_field(document.value, "metadata", "annotations")), [document]
+        text, users = " ".join(walk_strings(document.value.get("metadata"))), [document]
         for middleware in (*self.select("", "Middleware"), *self.select("", "TLSOption")):
-            if f"{middleware.ref.namespace or ''}-{middleware.ref.name}@" in annotations:
+            home = middleware.ref.namespace or (document.ref.namespace or "default" if is_certain else "")
+            if re.search(
+                (r"(?<![^\s,])" if home else "") + re.escape(f"{home}-{middleware.ref.name}@kubernetescrd"),
+                text,
+            ):
                 users.append(middleware)
         for user in users:
             for at, name in walk_fields(user.value.get("spec"), ("spec",)):
