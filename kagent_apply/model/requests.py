@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-import uuid
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -149,7 +148,8 @@ def canonical_uuid(text: str) -> str:
     """
     if (match := _UUID_PATTERN.fullmatch(text)) is None:
         return ""
-    return str(uuid.UUID(match["plain"] or match["braced"] or match["digits"]))
+    digits = (match["plain"] or match["braced"] or match["digits"]).replace("-", "").lower()
+    return "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]))
 
 
 def encode_page_token(last_id: str) -> str:
@@ -205,9 +205,9 @@ def parse_create_share(
 ) -> CreateShareRequest | list[FieldViolation]:
     """Parse a CreateAgentInstanceShare request. `permission` is the protobuf enum number."""
     violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_permission(permission)]
-    return violations or CreateShareRequest(
-        _instance_name(namespace, agent_instance_id), Permission(permission)
-    )
+    if violations:
+        return violations
+    return CreateShareRequest(_instance_name(namespace, agent_instance_id), Permission(permission))
 
 
 def parse_list_shares(
