@@ -86,7 +86,7 @@ class _Stack:
         sources: Each with the name by which it is recognized in another version.
         objects: The objects that matter to agents.
         deployers: The names of its Flux and Argo CD objects.
-        is_assumed: Whether its sources may not be deployed. Their objects never displace those that are.
+        assumed: The objects that may not be deployed. They never displace those that are.
     """
 
     name: str
@@ -94,7 +94,7 @@ class _Stack:
     sources: dict[Source, str] = field(default_factory=dict)
     objects: dict[_Name, Document] = field(default_factory=dict)
     deployers: set[_Name] = field(default_factory=set)
-    is_assumed: bool = False
+    assumed: set[Document] = field(default_factory=set)
 
     @property
     def is_loose(self) -> bool:
@@ -236,9 +236,10 @@ def _list_stacks(
         forks = argo_directories if _is_argo(outermost) else directories
         places = [name, *parent_paths(name)] if outermost.is_plain or _is_argo(outermost) else []
         group = next((place for place in places if place in forks), name)
-        stack = stacks.setdefault((group, is_assumed), _Stack(group, "", is_assumed=is_assumed))
+        stack = stacks.setdefault((group, is_assumed), _Stack(group, ""))
         stack.sources[source] = name
         if is_assumed:
+            stack.assumed.update(source.objects)
             continue
         stack.destination = stack.destination or destination
         deployer = source.definition
@@ -246,6 +247,11 @@ def _list_stacks(
             stack.deployers.add(_name(deployer))
         for document in relevant.intersection(source.objects):
             stack.objects[_name(document)] = document
+    # A loose copy of a built object may be applied over it in any cluster, or be a mere example.
+    built = {name for stack in stacks.values() if not stack.is_loose for name in stack.objects}
+    for stack in stacks.values():
+        if stack.is_loose:
+            stack.assumed.update(stack.objects.pop(name) for name in built & stack.objects.keys())
     return sorted(stacks.values(), key=lambda stack: (not stack.deployers, -len(stack.objects), stack.name))
 
 
@@ -334,7 +340,7 @@ def _assemble(
 ) -> Environment:
     """Combine the given `sources` of some stacks. If several stacks define an object, the first one wins."""
     environment, defined = Environment(name, {}, {}, set(), inventory.graph), set[_Name]()
-    for stack in sorted(members, key=lambda member: member.is_assumed):
+    for stack in sorted(members, key=lambda member: bool(member.assumed) and not member.objects):
         for source, stack_name in stack.sources.items():
             if source not in sources:
                 continue
@@ -343,7 +349,7 @@ def _assemble(
                 is_overridden = _name(document) in defined and _name(document) in stack.objects
                 if not is_overridden and document not in environment.sources:
                     environment.sources[document] = source
-                    environment.assumed.update([document] if stack.is_assumed else ())
+                    environment.assumed.update(stack.assumed & {document})
         defined.update(stack.objects)
     if len(environment.sources) != len(inventory.objects):
         environment.graph = ObjectGraph(environment.sources)

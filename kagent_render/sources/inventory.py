@@ -183,7 +183,8 @@ class Inventory:
             self.sources += find_releases(context, installer, None)
         self._build_deployers()
         # An "app of apps" chart is often installed by hand, so nothing in Git releases it.
-        self.sources += [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
+        by_hand = [chart for chart in self._list_unreleased_charts() if chart.deploys_others()]
+        self.sources += by_hand
         self._build_deployers()
 
         # Next come the kustomizations that no Flux or Argo CD object builds.
@@ -208,6 +209,7 @@ class Inventory:
                 if source.objects:
                     self._build(source)
         self._build_deployers()
+        self._drop_released(by_hand)
         self.sources += self._list_unreleased_charts()
 
     def _list_local_builds(self) -> list[Candidate]:
@@ -221,6 +223,18 @@ class Inventory:
                 local.remove(candidate)
                 self._add_build(candidate, None)
         return local
+
+    def _drop_released(self, by_hand: Iterable[Source]) -> None:
+        """Forget the charts that seemed to be installed by hand, if a loose file has a release of them."""
+        releases = [source for source in (*self.sources, *self._releases) if source.definition]
+        for chart in by_hand:
+            if any(
+                chart.path in release.inputs and chart not in release.chain
+                for release in releases
+                if isinstance(release, HelmSource)
+            ):
+                self.sources = [source for source in self.sources if chart not in source.chain]
+                self._is_indexed = False
 
     def _may_be_manifest(self, path: str) -> bool:
         if not path.endswith(MANIFEST_SUFFIXES) or self.checkout.find_chart(path) is not None:
