@@ -61,7 +61,8 @@ _WORD: Final = re.compile(
 )
 """Matches a part of a name that a person wrote, such as `readOnly` or `v1beta1`, unlike a random one."""
 _URL: Final = re.compile(
-    r"(\w+://)(\S*(?<!/)@(?!sha256:))?([\w.${}()*-]+(?::\d+)?|(?<=file://))(/[^\s?#;]*)?([?#;]\S*)?"
+    r"(\w+://)(\S*(?:(?<!/)|(?=@[^/]*[.:]))@(?!sha256:))?"
+    r"([\w.${}()*-]+(?::\d+)?|(?<=file://))(/[^\s?#;]*)?([?#;]\S*)?"
 )
 """Matches a URL. A password may contain a slash, but `/@scope` is part of the path."""
 
@@ -74,7 +75,7 @@ def hide_values(value: Any, path: Sequence[str]) -> Any:
     name = path[-1] if path else ""
     if isinstance(value, dict):
         # A variable, a header and a JSON patch give the name of their value beside it.
-        label = value.get("name") or value.get("path")
+        label = value.get("name") or value.get("path") or value.get("key")
         shown = {}
         for key, part in value.items():
             inner = (*path, str(label), key) if key == "value" and label else (*path, key)

@@ -19,6 +19,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.fs import MemoryFiles, Reader, SkipReason
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.manifests.config import OciConfig, compile_filter, config_path, roots_among
+from kagent_render.manifests.display import format_sentence
 from kagent_render.manifests.objects import get_field, get_list, is_foreign_agent
 from kagent_render.pipeline.cache import RenderCache, cache_key, open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
@@ -266,7 +267,8 @@ class RepositoryView:
 
         Charts are listed first. Only a file that is still a gap after that is proposed for exclusion.
         """
-        assert self.top.config is not None
+        if self.top.config is None:
+            return ""
         config = self.top.config.document.value
         spec, charts = dict(as_mapping(config.get("spec"))), {}
         for gap in sorted(self.relevant_gaps, key=lambda gap: len(gap.listing or ())):
@@ -285,7 +287,9 @@ class RepositoryView:
             spec["sources"] = [*get_list(spec, "sources"), *unread]
         else:
             return ""
-        return f"# {note}\n{format_document({**config, 'spec': spec})}"
+        text = f"# {note}\n{format_document({**config, 'spec': spec})}"
+        # An address may hold a password, and a copy without it would not work.
+        return text if format_sentence(text) == text else ""
 
     @cached_property
     def project_documents(self) -> list[Document]:

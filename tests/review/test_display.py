@@ -33,6 +33,8 @@ PASSWORDS: list[dict[str, Any]] = [
     {"env": {"SETTINGS": "login: # rotated yearly\n  tulip\n"}},
     {"env": {"BASIC_AUTH_USERS": "tulip", "API_KEY_DEFAULT": "tulip"}, "args": ["--user", "bob:tulip"]},
     {"credentials": {"admin": "tulip"}},
+    {"env": {"URL": "https://tulip/@a.example/mcp"}},
+    {"env": {"DB_URL": "postgres://tulip:2024#tulip@db.example.com/shop"}},
 ]
 
 
@@ -63,6 +65,7 @@ def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: s
         ("a.sh", "A=tulip\nhelm install a b --set env[0].value=tulip --set apiKey=tulip"),
         ("a.sh", "kubectl create secret generic a --from-literal=name=tulip"),
         ("a.yaml.j2", "kind: Secret\nstringData: {name: tulip}"),
+        ("a.yaml", "env: [{key: DB_PASSWORD, value: tulip}]"),
         ("a.yaml", "extraObjects: [{kind: Secret, stringData: {name: tulip}}]"),
     ],
 )
@@ -83,3 +86,26 @@ def test_what_a_reviewer_needs_is_shown() -> None:
         url: https://a.example/v1/mcp?read_only=true
     """)
     assert hide_values(value, ("spec",)) == value
+
+
+def test_every_added_variable_is_named(repo: Repository) -> None:
+    variables = dict.fromkeys(["A1", "A2", "A3", "A4", "NODE_OPTIONS"], "tulip")
+    review(repo, kmcp(image="a:1", env={"A0": "1"}), kmcp(image="a:1", env={"A0": "1", **variables}))
+    assert "env.NODE_OPTIONS (not shown)" in run("diff", cwd=repo.path).out
+
+
+def test_proposed_configuration_never_repeats_a_password(repo: Repository) -> None:
+    repo.write({"values-kagent.yaml": "kagent: {replicas: 1}"})
+    assert "values-kagent.yaml" in repo.run("show").json["proposedConfig"]
+    chart = {"chart": "x", "version": "1.0.0", "repository": "https://bob:tulip@charts.example.com"}
+    header = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig"}
+    repo.write({"kagent-render.yaml": {**header, "spec": {"entrypoints": [{"helm": chart}]}}})
+    result = run("show", "--offline", "-o", "json", cwd=repo.path)
+    assert (result.json["proposedConfig"], "tulip" in result.out) == ("", False)
+
+
+def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Repository) -> None:
+    (repo.path / "team").mkdir()
+    assert run("init", cwd=repo.path / "team").status == 0
+    repo.write({"kagent-render.yaml": "spec: {targt: kagent/v0}"})
+    assert run("show", "team", cwd=repo.path).status == 0

@@ -124,7 +124,7 @@ def list_addresses(document: Document) -> list[str]:
 def find_addresses(text: str) -> list[str]:
     """Return the URLs, Service names and `HOST:PORT` pairs in a text, apart from its comments."""
     # A password may hold any punctuation, but `:8080/a@b` is a port and a path.
-    text = re.sub(r"://[^\s/@]*:(?!\d+[/?#])[^\s@]{0,200}@", "://", text)
+    text = re.sub(r"://[^\s/@]*:(?!\d+/)[^\s@]{0,200}@", "://", text)
     return _ADDRESS.findall(re.sub(r"(?m)(^|\s)#.*", "", text))
 
 
