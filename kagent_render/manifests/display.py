@@ -54,8 +54,8 @@ _CONSTANT: Final = re.compile(
     r"|IfNotPresent|(?-i:\$[{(]?[A-Z_.]+[)}]?)|[a-z]+=(true|false)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
 )
 """Matches switches, log levels and references to variables, which are safe under any name."""
-_QUANTITY: Final = re.compile(r"-?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
-"""Matches a small number with its unit, a version or a network."""
+_QUANTITY: Final = re.compile(r"[-:]?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
+"""Matches a small number with its unit, a version, a port or a network."""
 _WORD: Final = re.compile(
     r"[a-z]{0,20}([A-Z]{1,8}[a-z]{2,15})*[A-Z]{0,12}s?|\d{1,12}|[a-zA-Z0-9]{1,4}|v\d(alpha|beta)\d|oauth2"
 )

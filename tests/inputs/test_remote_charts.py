@@ -148,8 +148,11 @@ def test_unread_chart_may_move_only_within_kagents_registry(
     assert gate(bare, with_flux(f"oci://ghcr.io/{path}", "1.0.0", {}), "--offline").json["risky"] == is_risky
 
 
-def test_review_names_a_switch_that_the_chart_ignores(bare: Repository, server: ScriptedServer) -> None:
-    bare.write(with_flux(server.url, "0.2.0", {}))
+@pytest.mark.parametrize("before", [{}, {"agents": {"k8s-agent": {"enabled": True}}}], ids=["new", "flipped"])
+def test_review_names_a_switch_that_the_chart_ignores(
+    bare: Repository, server: ScriptedServer, before: dict[str, Any]
+) -> None:
+    bare.write(with_flux(server.url, "0.2.0", before))
     gate(bare, with_flux(server.url, "0.2.0", {"agents": {"k8s-agent": {"enabled": False}}}))
     assert "ignores agents.k8s-agent.enabled" in run("diff", cwd=bare.path).out
 
