@@ -277,7 +277,7 @@ def _list_server_credentials(server: Server, environment: Environment) -> Iterat
         # A server logs in to the address that it is given, and a proxy sees its account's token.
         for connection in list_addresses(pod):
             if any(list_secrets(pod.document, pod.namespace)) or "_PROXY" in freeze(pod.spec).upper():
-                yield from _send(connection._replace(tokens=[f"the login of {pod.name}"]), environment)
+                yield from _send(connection._replace(tokens=[f"the credential of {pod.name}"]), environment)
 
 
 def _list_gateway_credentials(hops: Iterable[Document], environment: Environment) -> Iterator[Grant]:

@@ -50,7 +50,7 @@ _SERVER_KINDS: Final = ("RemoteMCPServer", "MCPServer", "ToolServer")
 _CHART_SERVICE: Final = re.compile(r"(.*-)?kagent(-ui|-controller|-tools|-oauth2-proxy)?")
 _LONG_CHAIN: Final = 6
 _MAX_REFERENCES: Final = 5
-"""Enough for the login of the store of a model's Secret. Longer paths could multiply without bound."""
+"""Enough for the credential of the store of a model's Secret. Longer paths could multiply without bound."""
 
 _Index = defaultdict[tuple[str, str], list[tuple[object, Document]]]
 """Maps a kind and a name to objects, each with the namespace in which it has that name."""
