@@ -31,9 +31,7 @@ from kagent_render.review.model import JSON_VERSION
 from kagent_render.review.text import format_text
 from kagent_render.sources.files.edits import FileEdit, write_edits
 
-_NO_FIX = (
-    "No fix applies. The roles of servers outside the catalog are never edited; see `kagent-render show`."
-)
+_NO_FIX = "{}. The roles of servers outside the catalog are never edited; see `kagent-render show`."
 _MAX_TOOLS = 4
 _TEXT_COLUMN = 11
 _JSON_KEYS = ("name", "removes", "narrows", "breaks", "limits", "prune", "notes")
@@ -112,7 +110,8 @@ def command(
     elif fixes and not names:
         lines += wrap("To write a fix, run `kagent-render harden NAME`. Add `--dry-run` to see its patch.")
     else:
-        lines += wrap("Nothing was written." if edits or skipped else _NO_FIX)
+        outcome = f"There is nothing for {', '.join(names)} to change" if names else "No fix applies"
+        lines += wrap("Nothing was written." if edits or skipped else _NO_FIX.format(outcome))
         if not (edits or agents) and not all(is_selected(found, ()) for _, found in list_agents(base.access)):
             lines += wrap(f"Some agents were skipped: {NAME_THE_AGENT}.")
     patch = "".join(_format_patch(edits))
