@@ -109,3 +109,16 @@ def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Reposito
     assert run("init", cwd=repo.path / "team").status == 0
     repo.write({"kagent-render.yaml": "spec: {targt: kagent/v0}"})
     assert run("show", "team", cwd=repo.path).status == 0
+
+
+def test_hidden_edits_of_an_unread_file_are_listed_beside_visible_ones(repo: Repository) -> None:
+    old, new = (
+        {"values-kagent.yaml": {"kagent": {"replicas": count, "apiKey": key, "rules": f"mode: {mode}\n"}}}
+        for count, key, mode in ((1, "tulip", "safe"), (2, "tulips", "admin"))
+    )
+    (file,) = review(repo, old, new).json["unreviewed"]
+    assert [line for line in file["lines"] if line.startswith("+")] == [
+        "+  replicas: 2",
+        "+kagent.apiKey: (not shown)",
+        "+kagent.rules.mode: admin",
+    ]
