@@ -1,6 +1,7 @@
 """Run instances of the agents that are committed to a Git repository.
 
-`serve` starts a server and requires the `apply` extra. `Client` calls one and requires the `client` extra.
+`serve` starts a server and requires the `apply` extra, or `local` to run agents on this machine.
+`Client` calls a server and requires the `client` extra.
 They are imported on first use, which keeps `kagent-apply --version` fast.
 """
 

@@ -51,3 +51,11 @@ class ServerUnreachableError(RequestError):
     """The client could not connect to the server."""
 
     exit_code = 2
+
+
+def missing_extra_error(module: str, extra: str) -> ConfigError:
+    """Build the error for a command that needs a library from an extra that is not installed."""
+    return ConfigError(
+        f"this command requires `{module}`, which is part of the `{extra}` extra",
+        f"in the kagent-gitops clone, run `uv tool install '.[{extra}]'` or `pip install '.[{extra}]'`",
+    )

@@ -1,28 +1,72 @@
-"""The table of backends."""
+"""The table of backends. Each is imported by name, so that a server loads only the one that it uses."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import Final
+from dataclasses import dataclass
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, Final
 
-from kagent_apply.backends.backend import Backend
-from kagent_apply.backends.local.backend import LocalBackend
-from kagent_apply.backends.substrate.backend import SubstrateBackend
 from kagent_apply.errors import ConfigError
 from kagent_apply.settings.model import EMBEDDED, Settings, flag_name
 
-BACKENDS: Final[Mapping[str, type[Backend]]] = {EMBEDDED: LocalBackend, "dns": SubstrateBackend}
+if TYPE_CHECKING:
+    from kagent_apply.backends.backend import Backend
+
+
+@dataclass(frozen=True, slots=True)
+class BackendEntry:
+    """A backend's class, as `module:name`, and the options of `serve` that only this backend accepts.
+
+    `refusal` and `hint` make the error for using one of those options, `{flag}`, with another backend.
+    """
+
+    location: str
+    options: tuple[str, ...]
+    refusal: str
+    hint: str
+
+
+BACKENDS: Final[Mapping[str, BackendEntry]] = {
+    EMBEDDED: BackendEntry(
+        "kagent_local.backend.backend:LocalBackend",
+        ("commands", "echo", "max_actors", "secrets", "model", "base_url", "mcp", "mcp_env", "mcp_secrets"),
+        "`{flag}` requires `--substrate embedded`",
+        "remove `{flag}`",
+    ),
+    "dns": BackendEntry(
+        "kagent_apply.backends.substrate.backend:SubstrateBackend",
+        (
+            "substrate_ca",
+            "substrate_cert",
+            "substrate_token",
+            "substrate_key",
+            "substrate_plaintext",
+            "substrate_router",
+        ),
+        "`{flag}` requires an external Substrate",
+        "set `--substrate` to its address",
+    ),
+}
 """The backends, by the scheme of `--substrate`."""
+
+
+def _find_entry(settings: Settings) -> BackendEntry:
+    return BACKENDS[settings.substrate.partition(":")[0]]
 
 
 def select_backend(settings: Settings) -> Backend:
     """Return the backend that `--substrate` names. Nothing is opened yet."""
-    return BACKENDS[settings.substrate.partition(":")[0]](settings)
+    backend: Backend = resolve_name(_find_entry(settings).location)(settings)
+    return backend
 
 
-def check_options(selected: Backend, given: Collection[str]) -> Iterator[ConfigError]:
+def check_options(settings: Settings, given: Collection[str]) -> Iterator[ConfigError]:
     """Yield an error for each given option that belongs to another backend, and so would be ignored."""
-    for backend in BACKENDS.values():
-        for name in backend.options:
-            if name in given and name not in selected.options:
-                yield backend.reject_option(flag_name(name))
+    for entry in BACKENDS.values():
+        if entry is _find_entry(settings):
+            continue
+        for name in entry.options:
+            if name in given:
+                flag = flag_name(name)
+                yield ConfigError(entry.refusal.format(flag=flag), entry.hint.format(flag=flag))

@@ -47,7 +47,7 @@ _SECRET_NAME: Final = re.compile(
     r"password|passwd|secret|token$|authorization|cookie|api_?key", re.IGNORECASE
 )
 
-_PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_render.")
+_PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_local.", "kagent_render.")
 _MAX_FRAMES: Final = 8
 
 REPEAT_AFTER_SECONDS: Final = 3600.0

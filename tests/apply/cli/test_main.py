@@ -115,22 +115,28 @@ def test_local_server_skips_optional_libraries(tmp_path: Path) -> None:
 
 @pytest.mark.process
 @pytest.mark.parametrize(
-    ("missing", "arguments"),
+    ("missing", "arguments", "extra"),
     [
-        ("grpc", ("revisions",)),
-        ("grpc", _CREATE),
-        ("a2a", ("run", "--path", "examples/incident")),
-        ("grpc", ("serve", "--echo")),
-        ("sqlalchemy", ("serve", "--echo")),
+        ("grpc", ("revisions",), "apply"),
+        ("grpc", _CREATE, "apply"),
+        ("sqlalchemy", ("serve", "--substrate", "dns:///substrate:443"), "apply"),
+        ("a2a", ("run", "--path", "examples/incident"), "local"),
+        ("pydantic_ai", ("run", "--path", "examples/incident"), "local"),
+        ("pydantic_ai", ("serve",), "local"),
+        ("kagent_local", ("serve",), "local"),
+        ("grpc", ("serve", "--echo"), "local"),
+        ("sqlalchemy", ("serve", "--echo"), "local"),
     ],
 )
-def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp_path: Path) -> None:
+def test_missing_extra_is_reported(
+    missing: str, arguments: tuple[str, ...], extra: str, tmp_path: Path
+) -> None:
     command = [sys.executable, "-c", _BLOCKED.format(missing=missing), *arguments]
     env = {**os.environ, "XDG_STATE_HOME": str(tmp_path)}
     done = subprocess.run(command, capture_output=True, text=True, cwd=REPOSITORY, env=env)
     assert (done.returncode, done.stdout) == (2, "")
     assert f"`{missing}`" in done.stderr
-    assert "pip install '.[apply]'" in done.stderr
+    assert f"pip install '.[{extra}]'" in done.stderr
 
 
 @pytest.mark.process

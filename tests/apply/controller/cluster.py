@@ -11,6 +11,7 @@ from typing import Any, cast
 import yaml
 
 from kagent_apply import Settings
+from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller.events import ControllerEvent
 from kagent_apply.controller.run import Controller
 from kagent_apply.model.errors import DriverUnavailableError
@@ -132,8 +133,10 @@ class Replica:
         self.in_use: Any = dict
         self.events: list[ControllerEvent] = []
         given = {"substrate": "dns:///substrate:443", "cluster_grace": 0, **settings}
+        merged = Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given})
         self.controller = Controller(
-            Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given}),
+            merged,
+            select_backend(merged),
             RevisionCache(state),
             skills,
             cast(

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
+from kagent_apply.backends.registry import select_backend
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.server import components
 from kagent_apply.server.components import Components
@@ -24,7 +25,7 @@ def run_in_process(settings: Settings, directory: Path) -> Iterator[tuple[Server
     """Start a server, and drain it at the end of the block."""
     with (
         patch.object(components, "OperationLimits", lambda **_: LIMITS),
-        components.open_components(settings, directory) as assembled,
+        components.open_components(settings, directory, select_backend(settings)) as assembled,
     ):
         server = build_server(assembled.dependencies, settings)
         assembled.start()
